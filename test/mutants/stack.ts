@@ -5,6 +5,7 @@ const READERS = "sim/stack-readers.slow: whole transactions";
 const BACKUPS = "sim/stack-readers.slow: one key at a time";
 const ORDER = "sim/stack-readers.slow: follow each other";
 const WRITERS = "sim/stack-readers.slow: imports prune";
+const LOCKS = "sim/stack-readers.slow: a busy lock";
 
 /** Each mutant shows that one check of test/faults/stack can fail. */
 export const stack: readonly Mutant[] = [
@@ -98,5 +99,26 @@ export const stack: readonly Mutant[] = [
     "...client,",
     "...client, body: request.body,",
     WRITERS,
+  ),
+  mutant(
+    "campaign: a hand-over is not audited",
+    "server/routes/leases.ts",
+    "describeCommands([txn], [result]).keys ?? []",
+    "[]",
+    WRITERS,
+  ),
+  mutant(
+    "campaign: a lock is handed to the latest waiter",
+    "server/locks/hand-over.ts",
+    "others.find(({ ticket }) => ticket === lowest)",
+    "others.toSorted((a, b) => Number(b.ticket) - Number(a.ticket))[0]",
+    LOCKS,
+  ),
+  mutant(
+    "campaign: the route's elections are handed over",
+    "server/routes/locks.ts",
+    "handOver: handOver ? proofsFor",
+    "handOver: true ? proofsFor",
+    LOCKS,
   ),
 ];

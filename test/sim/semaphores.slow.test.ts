@@ -43,7 +43,7 @@ for (const limit of [1, 2])
         await injectFaults(stack, world.rng.fork("faults"), { ms: 10_000, longPartition: false });
         await stack.runtime.sleep(CALM_MS);
         stop.abort();
-        await running;
+        await (await running)(clients[0]);
         await Promise.all(clients.map((client) => client.close()));
       },
     );

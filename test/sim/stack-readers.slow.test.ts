@@ -9,6 +9,7 @@ import { createWorld, pause } from "../../sim/world.ts";
 import { connectAll, runRound } from "../faults/stack/campaign.ts";
 import { simulate } from "../faults/stack/sim/run.ts";
 import { createTally } from "../faults/stack/tally.ts";
+import { createHoldings } from "../faults/stack/workload/holdings.ts";
 
 /** Slow stores let writes overtake a scan, and short cuts lose single Commits. */
 async function run(
@@ -36,6 +37,8 @@ async function run(
     await runRound(stack, world.rng.fork("round"), {
       prefix: "",
       clients: connectAll(stack),
+      holdings: createHoldings(stack),
+      lock: "lock",
       keepBackup() {},
       during: faults === null ? during : () => faults(stack),
       slowdown,
@@ -78,6 +81,15 @@ test("imports prune, rollbacks restore, and writes are audited", (t) =>
     t,
     ["deployments", "audited"],
     6_000,
-    ["pruning import: ok", "rollback: ok", "audit: write found"],
+    ["pruning import: ok", "rollback: ok", "audit: write found", "audit: hand-over found"],
     { storeMs: 10 },
+  ));
+
+test("a busy lock is handed over in order between the route and the TypeScript client", (t) =>
+  run(
+    t,
+    ["busy"],
+    40_000,
+    ["hand-over: route to client", "hand-over: client to route", "route election: acquired"],
+    { storeMs: 0, slowdown: 1 },
   ));

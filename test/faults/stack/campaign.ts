@@ -215,6 +215,8 @@ export async function runRound(
     ...Object.fromEntries(Array.from({ length: standbys }, (_, i) => [`standby${i}`, handovers])),
     contenders: contenders(holdings, lock),
     ordered: queuers(holdings, `${lock}-ordered`, 1),
+    // Short holds give many hand-overs within one round.
+    busy: queuers(holdings, `${lock}-busy`, 1, { routeCallers: 5, holdsMs: [0, 20] }),
     semaphore: queuers(holdings, `${lock}-semaphore`, 2),
     broken: brokenLocks(holdings),
     backups: backups(keepBackup, states),

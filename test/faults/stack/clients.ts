@@ -2,6 +2,7 @@
 import { assembleWithTransport } from "../../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Agent, Ports } from "../../../epoxy-client/src/transport/http.ts";
+import type { Transport } from "../../../epoxy-client/src/transport/transport.ts";
 import type { Rng } from "../../../sim/random.ts";
 import type { EdgeOptions, Stack } from "./stack.ts";
 
@@ -20,6 +21,8 @@ const READ_KINDS = [
   ["local read", /\/v1\/kv\?|read(=|":")local/],
   ["linearizable read", /\/v1\/(kv\/|reads)/],
 ] as const;
+
+const transports = new WeakMap<Client, Transport>();
 
 /** Any three consecutive clients have all three modes, and both write methods. */
 export function clientFactory(
@@ -47,14 +50,28 @@ export function clientFactory(
     transport.hedging.onHedgeWon = counted("won", transport.hedging.onHedgeWon);
     transport.hedging.onHedgeFailed = counted("failed", transport.hedging.onHedgeFailed);
     transport.endpoints.moveTo = counted("followed the winner", transport.endpoints.moveTo);
+    transports.set(client, transport);
     return client;
   };
+}
+
+/**
+ * For requests that the client has no method for.
+ * @param isUninformed tries the endpoints in their given order, as a new client does, even if the
+ *   first one is known to be a learner or unhealthy
+ */
+export function transportOf(client: Client, isUninformed = false): Transport {
+  const transport = transports.get(client) as Transport;
+  const order = () => [...transport.multiplexers.keys()];
+  return isUninformed ? { ...transport, endpoints: { ...transport.endpoints, order } } : transport;
 }
 
 /** Counts the results from learners. Those of a multiplexed request count as one. */
 function countingLearners(agent: Agent, count: Stack["count"], options: EdgeOptions): Agent {
   const onResponse = (request: string, status: number, headers: Record<string, string>) => {
-    if (headers["epoxy-role"] !== "learner" || (status !== 200 && status !== 404)) return;
+    if (headers["epoxy-role"] !== "learner") return;
+    if (status === 503 && request.includes("/acquire ")) count("learner refused: acquire");
+    if (status !== 200 && status !== 404) return;
     const [kind] = READ_KINDS.find(([, pattern]) => pattern.test(request)) ?? [];
     const isDiscarded = /bounded|optimistic/.test(kind) && options.readFromLearners !== true;
     if (kind !== undefined)

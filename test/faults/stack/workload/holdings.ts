@@ -1,6 +1,6 @@
 /**
- * The record of who held which lock, and the checks of spec/LEASES.md L2 and L7. It outlives
- * restores.
+ * The record of who held which lock, and the checks of spec/LEASES.md L2, L7 and step 23a. It
+ * outlives restores.
  */
 import type { Holding } from "../../../../epoxy-client/src/client.ts";
 import type { Stack } from "../stack.ts";
@@ -12,8 +12,14 @@ type Acquired = {
   readonly restores: number;
   readonly held: Holding;
   readonly limit: number;
+  readonly handOver: How["handOver"];
 };
-type How = { readonly startedMs: number; readonly isBroken: boolean; readonly limit?: number };
+type How = {
+  readonly startedMs: number;
+  readonly isBroken: boolean;
+  readonly limit?: number;
+  readonly handOver?: "client" | "route";
+};
 
 export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runtime">) {
   const byName = new Map<string, Acquired[]>();
@@ -27,8 +33,9 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
      *   return after that of a later holder
      * @param limit of the semaphore. Its holders overlap, so their responses may arrive in any
      *   order
+     * @param handOver the kind of caller, if it is an ordered lock and so takes part in hand-overs
      */
-    acquired(name: string, held: Holding, { startedMs, isBroken, limit = 1 }: How): void {
+    acquired(name: string, held: Holding, { startedMs, isBroken, limit = 1, handOver }: How): void {
       const { token } = held;
       const earlier = byName.get(name) ?? [];
       stack.count(restores > 0 ? "lock: acquired after a restore" : "lock: acquired");
@@ -47,6 +54,13 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
           stack.violation(
             `the holders of ${name} with tokens ${other.token} and ${token} are both valid`,
           );
+        // A delete takes a version, so only a hand-over gives the next token after a lock's.
+        if (isBroken || other.limit > 1 || token !== other.token + 1) continue;
+        if (handOver && other.handOver) stack.count(`hand-over: ${other.handOver} to ${handOver}`);
+        else
+          stack.violation(
+            `${name} was handed over with the token ${token}, but not between two ordered locks`,
+          );
       }
       const valid =
         earlier.filter((other) => other.restores === restores && other.held.isSure()).length + 1;
@@ -57,7 +71,8 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
             `the semaphore ${name} has ${valid} valid holders, and the limit ${limit}`,
           );
       }
-      byName.set(name, [...earlier, { token, atMs: stack.runtime.nowMs(), restores, held, limit }]);
+      const atMs = stack.runtime.nowMs();
+      byName.set(name, [...earlier, { token, atMs, restores, held, limit, handOver }]);
     },
   };
 }

@@ -123,7 +123,7 @@ export const handovers: Actor = async (work) => {
       stack.violation(`a standby without waitMs gave up: ${won.error.message}`);
     leader = won.status === "ok" ? won.value : null;
     if (!hasResigned || leader === null) continue;
-    stack.count("lock: handover");
+    stack.count("lock: a standby took over");
     seen.handovers++;
   }
   await checking;
