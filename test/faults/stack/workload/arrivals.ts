@@ -28,6 +28,8 @@ export function createArrivals(
     /** @param startedMs when the read began that found these waiters */
     waiting(leases: readonly string[], startedMs: number): void {
       for (const lease of leases) {
+        // A resent request can leave a second entry, which is never served (step 24a).
+        if (served.some((each) => each.lease === lease)) continue;
         if (!seenMs.has(lease)) seenMs.set(lease, stack.runtime.nowMs());
         for (const other of served)
           if (other.atMs < startedMs && isAhead(lease, other)) passedOver(lease, other);
