@@ -146,6 +146,7 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
       (await replicas()).some(({ name, status }) => name === "osaka" && status === "active"),
     );
     await details(/voters 1, 2, 3, 4 \(freezing \d+ ms/);
+    await details(/osaka: id 4, voter/);
     await screenshotDetails("temporal-added");
     // Newer versions of the UI have a tab for the timeline, and older ones show it above the
     // history.
@@ -210,5 +211,34 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     );
     await details(/replica 4 is gone/);
     await screenshotDetails("temporal-removed");
+  });
+
+  test("Start Workflow Like This One makes a copy that fails", async () => {
+    await click("button", "More Actions");
+    await click("[role=menuitem], a", "Start Workflow Like This One");
+    await click("button", "Random UUID");
+    await click("button", "Start Workflow");
+    const failed = `${cluster.view.temporal.ui}/api/v1/namespaces/default/workflows?query=ExecutionStatus="Failed"`;
+    await eventually("the copy has failed", hangTimeoutMs, async () =>
+      JSON.stringify(await (await fetch(failed)).json()).includes('"coordinator"'),
+    );
+  });
+
+  test("Reset, with the defaults of its dialog, repeats no change", async () => {
+    const coordinator = `${cluster.view.temporal.ui}/namespaces/default/workflows/${encodeURIComponent("epoxy/default/coordinator")}`;
+    const generation = async () =>
+      bodyOf(await cluster.api(1).request("GET", "/v1/cluster"), 200).reconfiguration?.generation;
+    const members = await replicas();
+    await ui.page.goto(coordinator);
+    await click("button", "More Actions");
+    await click("[role=menuitem]", "Reset");
+    await click("input#reset-event-id");
+    await click("[role=option]");
+    const before = await generation();
+    await click("[data-testid=confirm-modal-button]", "Confirm");
+    await eventually("a new run", hangTimeoutMs, async () => (await generation()) > before);
+    await ui.page.goto(coordinator);
+    await details(/settled[\s\S]*the cluster is as desired/);
+    assert.deepEqual(await replicas(), members);
   });
 });
