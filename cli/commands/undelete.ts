@@ -59,7 +59,10 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
       `The interrupted undelete has ${quantity(unselected.count, "more key")}, deleted earlier. Run it again with --since ${isoOf(unselected.oldestMs)}, or delete its folder.`,
     );
   if (!isJson && (selection.isPrefix || skipped > 0)) noteReach(end);
-  return skipped + unnamed + (purged ?? 0) > 0 ? exit.conditionNotMet : exit.done;
+  // Without --since, purged keys are not selected. Any old delete below the prefix would otherwise
+  // fail a script whose keys were all restored.
+  const leftOut = options.since === undefined ? 0 : (purged ?? 0);
+  return skipped + unnamed + leftOut > 0 ? exit.conditionNotMet : exit.done;
 });
 
 async function restoreAll(

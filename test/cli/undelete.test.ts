@@ -92,7 +92,7 @@ test("purged keys are counted without --since, and listed and restored with it o
   const leftOut =
     "Left out 3 deleted keys whose tombstones were purged. To include them, give --since with the time of the delete.\n";
   assert.deepEqual(await run("list app/ --deleted", "reader"), [0, "", leftOut + REACH]);
-  assert.deepEqual(await run("undelete app/ --prefix"), [3, "0 keys restored\n", leftOut + REACH]);
+  assert.deepEqual(await run("undelete app/ --prefix"), [0, "0 keys restored\n", leftOut + REACH]);
   assert.equal(JSON.parse((await run("undelete app/ --prefix --json"))[1]).purged, 3);
   assert.deepEqual(await run("list app/ --deleted --since 1d", "reader"), [
     0,
