@@ -10,6 +10,7 @@ import { type LocalCluster, startCluster } from "../../../cli/dev/cluster.ts";
 import {
   apiUrl,
   type DatacenterPlace,
+  host,
   layOutDatacenter as placeIn,
   type Size,
 } from "../../../cli/dev/layout.ts";
@@ -41,6 +42,7 @@ export type TortureCluster = {
   /** Processes that exited unexpectedly. */
   readonly died: readonly Died[];
   readonly temporal: Supervised;
+  readonly temporalAddress: string;
   /** How many processes `kill` has ended so far. */
   readonly killed: Readonly<Record<Part, number>>;
   place(datacenter: number): DatacenterPlace;
@@ -263,6 +265,7 @@ function handleOf(
     stores,
     died,
     temporal: local.temporal,
+    temporalAddress: `${host}:${local.layout.temporalPort}`,
     killed,
     place: placeOf,
     api: (datacenter) => apis(datacenter)[0] as Api,

@@ -5,9 +5,9 @@ import { bodyOf } from "../../support/api.ts";
 import { eventually, scaled } from "../../support/wait.ts";
 import type { Run } from "./case.ts";
 
-const headers = { "content-type": "application/json" };
+export const headers = { "content-type": "application/json" };
 /** Beyond it a change hangs. */
-const changeMsMax = scaled(120_000);
+export const changeMsMax = scaled(120_000);
 /** Sends requests to a datacenter other than the coordinator's, if there is one. */
 const contact = ({ cluster }: Run) => (cluster.datacenters.length > 3 ? 2 : 1);
 

@@ -30,6 +30,9 @@ export async function withServerStarts(
   );
 }
 
+/** After an outage this long, a process replaces its worker (server/temporal/worker.ts). */
+export const replacedAfterSeconds = 5;
+
 /** Called before a worker starts. The returned function waits until that worker polls Temporal. */
 export function expectNewWorker(cluster: TortureCluster, datacenter: number): () => Promise<void> {
   const starts = () => cluster.log(`dc-${datacenter}-worker`).split("the worker runs").length;

@@ -1,6 +1,6 @@
 /**
  * Temporal stopped at every step of a change: traffic does not notice, the change ends by itself,
- * and no step is taken twice in effect.
+ * and no step is taken twice in effect. Nor does an operator's action in Temporal change a member.
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -17,15 +17,14 @@ import {
   untilGone,
   untilVotes,
 } from "../members.ts";
+import { operated } from "../operated.ts";
 import { longestPauseMs, serving } from "../serving.ts";
-import { expectNewWorker } from "../starts.ts";
+import { expectNewWorker, replacedAfterSeconds } from "../starts.ts";
 
 /** The coordinator's datacenter. */
 const coordinator = 1;
 /** As long as it takes a driver that lives; one that died would cost more. */
 const noticedMs = 4_000;
-/** After an outage this long, a process replaces its worker (server/temporal/worker.ts). */
-const replacedAfterSeconds = 5;
 const sizes = { stopSeconds: 120, first: 0, steps: 100 };
 /**
  * The check is only that traffic continues, for minutes at each step. The load is light, so that
@@ -54,6 +53,16 @@ export const cases: readonly TortureCase[] = [
     restMsMax,
     destroysCluster: true,
     inject: (run) => serving(run, () => changing(run)),
+  },
+  {
+    name: "temporal-operator",
+    what: "learners join, change and leave, while an operator restores Temporal's database, and resets, cancels, terminates and copies the workflows",
+    seconds: 1,
+    timeoutMs: 10_000,
+    restMsMax,
+    destroysCluster: true,
+    lost: [4],
+    inject: (run) => serving(run, () => operated(run)),
   },
 ];
 
