@@ -279,6 +279,8 @@ test("a route without a check of its own refuses them, and each that has one is 
     "GET /v1/watch",
     "POST /v1/joined",
     "POST /v1/leases",
+    "POST /v1/leases/:id/acquire",
+    "POST /v1/leases/:id/proof",
     "POST /v1/leases/:id/release",
     "POST /v1/leases/:id/renew",
     "POST /v1/leases/:id/revoke",
