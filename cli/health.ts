@@ -229,6 +229,8 @@ async function checkToken(client: Client): Promise<void> {
   try {
     await client.list({ limit: 1 });
   } catch (error) {
+    // A token with a prefix may not list all keys, but this refusal shows that it is known.
+    if (error instanceof RequestError && error.code === "forbidden") return;
     if (!(error instanceof RequestError) || error.status === 401 || error.status === 403)
       throw error;
   }

@@ -5,8 +5,10 @@ import { systemClock } from "./clock.ts";
 import type { Components } from "./components.ts";
 import { countWorkers } from "./console/has-worker.ts";
 import type { AppDeps } from "./http/app-deps.ts";
+import { advisoriesOf } from "./routes/health.ts";
 import { createContentsEstimator } from "./store/contents.ts";
 import { startSampler } from "./store/sampler.ts";
+import { addAdvisoryGauge } from "./telemetry/advisory-gauge.ts";
 import { addIdentityGauges } from "./telemetry/identity-gauges.ts";
 import { addWorkerGauges } from "./telemetry/metrics.ts";
 import { addOutlookGauges } from "./telemetry/outlook.ts";
@@ -51,6 +53,7 @@ export function exportServerMetrics(
         ? () => null
         : startSampler(deps, { what: "the number of keys", isScan: true, measure: countKeys }),
     capacityBytes: settings.storeCapacity,
+    changesAgeMaxMs: settings.changesAgeMaxMs,
     workers: () => countWorkers(replica.report().processes),
     watchers: () => watchers,
     watchersByToken: () => watchersByToken,
@@ -70,6 +73,17 @@ export function exportServerMetrics(
       watchersByToken = byToken;
     },
   };
+}
+
+/** Exports what `/readyz` reports as advisories, so that an alert sees what `epoxy doctor` does. */
+export function exportAdvisories(
+  { metrics, replica, liveSettings }: Components,
+  deps: Parameters<typeof advisoriesOf>[0],
+): void {
+  addAdvisoryGauge(metrics.registry, () => [
+    ...advisoriesOf(deps, replica.report()).map(({ code }) => code),
+    ...(liveSettings.isReloadRefused() ? ["reloadRefused"] : []),
+  ]);
 }
 
 export function exportWorkerMetrics(

@@ -17,7 +17,7 @@ import {
 } from "./components.ts";
 import { listen, REQUEST_TIMEOUT_MS } from "./http/listen.ts";
 import { checkIdentity } from "./identity-check.ts";
-import { exportWorkerMetrics } from "./process-metrics.ts";
+import { exportAdvisories, exportWorkerMetrics } from "./process-metrics.ts";
 import type { Settings } from "./settings/settings.ts";
 import { stopOnSignals } from "./stop-on-signals.ts";
 import { connectionSettings } from "./temporal/connection.ts";
@@ -101,6 +101,7 @@ async function listenForMetrics(
     ],
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
   };
+  exportAdvisories(components, deps);
   const app = buildWorkerApp(deps, liveSettings.apiTls);
   await listen(app, settings.metricsListen, "metrics");
   return app;

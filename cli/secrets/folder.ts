@@ -29,6 +29,8 @@ export const KEY = "tls.key";
 const CA_PASSPHRASE = "EPOXY_CA_KEY_PASSPHRASE";
 /** The same in every datacenter, since clients fail over. */
 const SHARED = ["peer-secret", "admin-token", "write-token", "read-token"];
+/** Also shared, but a folder of 0.6.0 or older lacks it. */
+const METRICS_TOKEN = "metrics-token";
 
 /** Content by path. */
 export type Files = Readonly<Record<string, string>>;
@@ -58,7 +60,7 @@ export function newCluster(): {
   return {
     ca: { ...ca, certificate: certificatesIn(ca.cert)[0] },
     files: { [CA_CERT]: ca.cert, [CA_KEY]: key },
-    shared: Object.fromEntries(SHARED.map((name) => [name, newSecret()])),
+    shared: Object.fromEntries([...SHARED, METRICS_TOKEN].map((name) => [name, newSecret()])),
   };
 }
 
@@ -127,7 +129,10 @@ export function readShared(folder: string): Files {
     throw new CommandError(
       `${folder} has a CA, but no datacenter with the peer secret and tokens: copy one back, or give a new folder for a new cluster`,
     );
-  const entries = SHARED.map((file) => {
+  const hasMetricsToken = [first, ...others].every((name) =>
+    existsSync(join(folder, name, METRICS_TOKEN)),
+  );
+  const entries = [...SHARED, ...(hasMetricsToken ? [METRICS_TOKEN] : [])].map((file) => {
     const path = join(folder, first, file);
     const text = readSecretFile(path);
     const differing = others

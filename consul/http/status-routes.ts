@@ -1,8 +1,8 @@
 /** The routes that Consul's clients call when they start, and those for probes and Prometheus. */
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import type { Registry } from "prom-client";
+import { checkMayScrape } from "../../server/access/tokens.ts";
 import { AUDIT_STALLED, type AuditLog } from "../../server/telemetry/audit-log.ts";
-import { checkAccess } from "./access.ts";
 import { checkDatacenter, parametersOf, type RouteDeps, sendJson } from "./request.ts";
 
 export function addStatusRoutes(
@@ -38,7 +38,7 @@ export function addStatusRoutes(
     return changes.isFresh() ? { ready: true } : reply.code(503).send({ ready: false, error });
   });
   app.get("/metrics", { config: { scope: "read" } }, async ({ permissions }, reply) => {
-    checkAccess(permissions, "read", "");
+    checkMayScrape(permissions);
     return reply.type(registry.contentType).send(await registry.metrics());
   });
 }

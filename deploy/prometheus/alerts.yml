@@ -143,6 +143,18 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "the tasks of a workflow of {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} keep failing, which blocks membership changes: epoxy doctor quotes the error, and Terminate in Temporal's UI starts a new run"
+      - alert: EpoxyReloadRefused
+        expr: epoxy_advisories{code="reloadRefused"} * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} refuses its changed settings: a revoked token still works there, and the process cannot restart"
+      - alert: EpoxyKeysUnavailable
+        expr: epoxy_advisories{code="jwksUnavailable"} * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} cannot fetch the keys of an identity: a removed key still works there, and a new one does not"
       - alert: EpoxySlowProposals
         expr: (histogram_quantile(0.99, sum by (instance, le) (rate(epoxy_proposal_seconds_bucket[5m]))) > 1) * on (instance) group_left (cluster, datacenter) topk by (instance) (1, instance:epoxy_names)
         for: 10m

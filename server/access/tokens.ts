@@ -107,6 +107,23 @@ function authorize(
   else checkPermission(permissions, scope, "");
 }
 
+/** The prefix of a token that may read the metrics, and no data. */
+export const METRICS_PREFIX = ".metrics/";
+
+/**
+ * The prefix must be exact. The metrics name other teams, so a token whose prefix merely covers it,
+ * such as `.`, does not get them.
+ *
+ * @throws EpoxyError forbidden
+ */
+export function checkMayScrape(permissions: TokenPermissions): void {
+  if (!prefixesOf(permissions, "read").some((prefix) => prefix === "" || prefix === METRICS_PREFIX))
+    throw new EpoxyError(
+      "forbidden",
+      `the metrics need a token for all keys, or one with the prefix ${METRICS_PREFIX}`,
+    );
+}
+
 /** Whether the permissions grant `scope` for this key, or for all keys with this prefix. */
 export function hasPermission(
   permissions: TokenPermissions,

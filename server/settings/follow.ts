@@ -154,7 +154,7 @@ export function followSettings(input: Input) {
       ...(await currentTlsFaults(running)),
     ];
   };
-  return { ...values, settingsProblems };
+  return { ...values, settingsProblems, isReloadRefused: () => refusal !== null };
 }
 
 function withTemporalTls(settings: Settings, input: Input): Followed {

@@ -10,6 +10,7 @@ import {
   type ApiToken,
   type Identity,
   isWellFormedToken,
+  METRICS_PREFIX,
   SCOPES,
   TOKEN_CHARACTERS_MAX,
   TOKEN_CHARACTERS_MIN,
@@ -30,6 +31,11 @@ type Input = {
 /** `source` says where they come from. It is undefined if there are none. */
 type Found<T> = { readonly values: readonly T[]; readonly source: string | undefined };
 type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
+
+const TOKEN_VARIABLES = [
+  ...SCOPES.map((scope) => ({ name: `EPOXY_${scope.toUpperCase()}_TOKEN`, scope, prefix: "" })),
+  { name: "EPOXY_METRICS_TOKEN", scope: "read", prefix: METRICS_PREFIX },
+] as const;
 
 export function readSecrets(input: Input, diagnostics: Diagnostics) {
   const { one } = input.secrets;
@@ -166,13 +172,12 @@ function apiTokens(
   { environment, file, secrets }: Input,
   { problems, warnings }: Diagnostics,
 ): Found<ApiToken> {
-  const named = SCOPES.flatMap((scope) => {
-    const name = `EPOXY_${scope.toUpperCase()}_TOKEN`;
+  const named = TOKEN_VARIABLES.flatMap(({ name, scope, prefix }) => {
     // The variable keeps its quotes, which a client may send.
     return secrets.all(name).map(({ value, source }) => ({
       scope,
       ...(source === name ? { token: environment[name] as string } : parseTokenLine(value)),
-      prefix: "",
+      prefix,
       source,
     }));
   });

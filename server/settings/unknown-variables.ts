@@ -10,9 +10,14 @@ const withFile = (name: string) => [name, `${name}_FILE`];
 const KNOWN = [
   ...DECLARATIONS.map(([setting]) => variableOf(setting).slice(PREFIX.length)).sort(),
   ...["LEASE", "SLOT", "TOKEN"].map((name) => `LOCK_${name}`),
-  ...["PEER_SECRET", "ADMIN_TOKEN", "WRITE_TOKEN", "READ_TOKEN", "STORE_PASSWORD"].flatMap(
-    withFile,
-  ),
+  ...[
+    "PEER_SECRET",
+    "ADMIN_TOKEN",
+    "WRITE_TOKEN",
+    "READ_TOKEN",
+    "METRICS_TOKEN",
+    "STORE_PASSWORD",
+  ].flatMap(withFile),
   ...["API_TLS_KEY", "PEER_TLS_KEY", "KEY", "CA_KEY"].flatMap((key) =>
     withFile(`${key}_PASSPHRASE`),
   ),

@@ -5,7 +5,6 @@
 
 import type { Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
-import type { Advisory } from "../../proposals/ports.ts";
 import type { StoreUsage } from "../../proposals/store/database.ts";
 import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import type { Limits } from "../../protocol/limits.ts";
@@ -24,22 +23,13 @@ export type ServerState = {
   readonly keys: () => number | null;
   /** The setting `storeCapacity`. */
   readonly capacityBytes: number | null;
+  /** The setting as this process started with it. */
+  readonly changesAgeMaxMs?: number | null;
   readonly workers: () => number | null;
   readonly watchers: () => number;
   readonly watchersByToken: () => ReadonlyMap<string, number>;
   readonly lastBackupMs: () => number | null;
 };
-
-export function addAdvisoryGauge(registry: Registry, advisories: () => readonly Advisory[]): void {
-  addGauges(registry, [
-    {
-      name: "epoxy_advisories",
-      help: "1 for each code among this server's advisories. Missing for the other codes.",
-      labels: ["code"],
-      read: () => advisories().map(({ code }) => ({ labels: { code }, value: 1 })),
-    },
-  ]);
-}
 
 export function addServerGauges(registry: Registry, state: ServerState): void {
   const { limits, report, usage } = state;
@@ -85,6 +75,11 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
         );
         return known.length === 0 ? null : Math.min(...known);
       },
+    },
+    {
+      name: "epoxy_changes_age_max_seconds",
+      help: "The maximum age of deleted and overwritten values that this server applies. 0 if it has none.",
+      read: () => (state.changesAgeMaxMs ?? 0) / 1_000,
     },
     {
       name: "epoxy_change_stream_bytes",

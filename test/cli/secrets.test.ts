@@ -94,7 +94,7 @@ test("the commands and the table of SECURITY.md give datacenters that trust each
       [...settings.peerSecrets, ...settings.tokens.map(({ token }) => token)].map((each) =>
         each.reveal(),
       ),
-      ["peer-secret", "read-token", "write-token", "admin-token"].map((file) =>
+      ["peer-secret", "read-token", "write-token", "admin-token", "metrics-token"].map((file) =>
         read(`paris/${file}`),
       ),
     );
@@ -118,9 +118,9 @@ test("only the owner can read secrets, none repeats by accident, and none is pri
   for (const [name, content] of files)
     assert.equal(statSync(join(out, name)).mode & 0o777, content === "" ? 0o700 : 0o600, name);
   const secrets = new Set(files.flatMap(([, content]) => content || []));
-  // Four shared secrets, two store passwords, and the keys of the CA, two datacenters and the
+  // Five shared secrets, two store passwords, and the keys of the CA, two datacenters and the
   // client.
-  assert.equal(secrets.size, 10);
+  assert.equal(secrets.size, 11);
   for (const secret of secrets) assert.ok(!printed.includes(secret.split("\n")[1] ?? secret));
 });
 

@@ -8,6 +8,7 @@ import { consulCluster, op, sleep } from "./virtual-gateways.ts";
 const PERMISSIONS = [
   { token: new Secret("gateway"), scope: "write" },
   { token: new Secret("reader"), scope: "read" },
+  { token: new Secret("metrics"), scope: "read", prefix: ".metrics/" },
   { token: new Secret("b"), scope: "write", prefix: "b/" },
   { token: new Secret("a"), scope: "write", prefix: Buffer.from("ä/").toString("latin1") },
 ];
@@ -25,6 +26,7 @@ async function withTokens(t) {
 test("a caller has the scopes and prefixes of its own token", async (t) => {
   const { native, gateway, a, reader } = await withTokens(t);
   await a.put("ä/k");
+  assert.equal((await gateway.send("GET", "/metrics?token=metrics")).status, 200);
   assert.equal((await gateway.get("ä/?keys&token=a")).status, 200);
   await gateway.withHeaders({ authorization: "Bearer reader" }).txn(op("get", "ä/k"));
   for (const [caller, ...request] of [
@@ -34,6 +36,7 @@ test("a caller has the scopes and prefixes of its own token", async (t) => {
     [a, "GET", "/v1/kv/b/k"],
     [a, "GET", "/v1/kv/ä?keys"],
     [a, "GET", "/metrics"],
+    [gateway, "GET", "/v1/kv/ä/k?token=metrics"],
     [a, "DELETE", "/v1/kv/?recurse"],
     [a, "PUT", "/v1/txn", [op("set", "ä/new"), op("check-not-exists", "b/k")]],
     [reader, "PUT", "/v1/txn", [op("delete", "ä/k")]],

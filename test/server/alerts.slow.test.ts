@@ -209,6 +209,14 @@ const states: readonly State[] = [
     alerts: ["EpoxyWorkflowFailing server-1"],
   },
   {
+    name: "a reload is refused, and an issuer's keys cannot be fetched",
+    change(all) {
+      set(all, "server-1", { 'epoxy_advisories{code="reloadRefused"}': stays(1) });
+      set(all, "server-3", { 'epoxy_advisories{code="jwksUnavailable"}': stays(1) });
+    },
+    alerts: ["EpoxyKeysUnavailable server-3", "EpoxyReloadRefused server-1"],
+  },
+  {
     name: "writes take long",
     change: (all) => {
       const bucket = (le: string) => `epoxy_proposal_seconds_bucket{path="fast",le="${le}"}`;
@@ -541,6 +549,7 @@ test("Prometheus takes the configuration in the guide, with these rules", {
     ({ language }) => language === "yaml",
   );
   writeFileSync(file, block?.text ?? "");
+  writeFileSync(join(folder, "metrics-token"), "a-token");
   copyFileSync(rules, join(folder, "alerts.yml"));
   const { status, stdout, stderr } = spawnSync("promtool", ["check", "config", file], {
     encoding: "utf8",

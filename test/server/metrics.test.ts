@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { defaultLimits } from "../../protocol/limits.ts";
+import { addAdvisoryGauge } from "../../server/telemetry/advisory-gauge.ts";
 import { addIdentityGauges } from "../../server/telemetry/identity-gauges.ts";
 import {
   addStoreGauges,
@@ -14,7 +15,7 @@ import {
   METRICS,
 } from "../../server/telemetry/metrics.ts";
 import { addOutlookGauges } from "../../server/telemetry/outlook.ts";
-import { addAdvisoryGauge, addServerGauges } from "../../server/telemetry/server-gauges.ts";
+import { addServerGauges } from "../../server/telemetry/server-gauges.ts";
 import { dashboardQueries } from "./dashboard.ts";
 import { fakeReport } from "./fake-replica.ts";
 
@@ -40,6 +41,7 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
     report,
     certificates: () => [],
   });
+  addAdvisoryGauge(registry, () => []);
   addServerGauges(registry, {
     limits: defaultLimits,
     report,
@@ -53,7 +55,6 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
     lastBackupMs: nothing,
   });
   addOutlookGauges(registry, () => ({ contents: null, replication: null }));
-  addAdvisoryGauge(registry, () => []);
   return (await registry.getMetricsAsJSON())
     .filter(({ name }) => name.startsWith("epoxy_"))
     .map(({ name, type, help }) => {

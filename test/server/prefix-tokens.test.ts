@@ -270,6 +270,7 @@ test("a route without a check of its own refuses them, and each that has one is 
     "GET /console/key/value",
     "GET /console/keys",
     "GET /console/session",
+    "GET /metrics",
     "GET /v1/cluster",
     "GET /v1/deletions",
     "GET /v1/history",

@@ -133,8 +133,10 @@ podDisruptionBudget:
 serviceMonitor:
   enabled: false
   interval: 15s
-  # The key of the Secret that Prometheus sends, whole, as its token. If read-token has several lines, add a key that has only one of
-  # its tokens.
+  # true: the servers accept the Secret's key metrics-token, which reads no data, and Prometheus sends it.
+  metricsToken: false
+  # Otherwise, the key of the Secret that Prometheus sends, whole, as its token. If read-token has several lines, add a key that has
+  # only one of its tokens.
   tokenKey: read-token
   labels: {}
 prometheusRule:

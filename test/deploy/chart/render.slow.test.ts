@@ -407,6 +407,19 @@ describe("the chart", { skip: noHelm }, () => {
     }
   });
 
+  test("with metricsToken, the servers accept a token that reads no data, and every scrape sends it", async () => {
+    const manifests = await render({
+      serviceMonitor: { enabled: true, metricsToken: true },
+      consulGateway: { enabled: true },
+    });
+    const keys = manifests
+      .flatMap(({ kind, spec }) => (kind === "ServiceMonitor" ? spec.endpoints : []))
+      .map(({ authorization }) => authorization.credentials.key);
+    assert.deepEqual(keys, Array(3).fill("metrics-token"));
+    const isAccepted = (all) => JSON.stringify(all).includes("EPOXY_METRICS_TOKEN_FILE");
+    assert.deepEqual([isAccepted(manifests), isAccepted(rendered.defaults)], [true, false]);
+  });
+
   test("an upgrade changes no immutable field", async () => {
     const upgraded = await render({ image: { tag: "next" } });
     const quieter = await render({ logLevel: "warn" });

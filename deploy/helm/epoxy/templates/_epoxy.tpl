@@ -91,6 +91,9 @@ volumeMounts:
 - { name: EPOXY_ADMIN_TOKEN_FILE, value: /etc/epoxy/secret/admin-token }
 - { name: EPOXY_WRITE_TOKEN_FILE, value: /etc/epoxy/secret/write-token }
 - { name: EPOXY_READ_TOKEN_FILE, value: /etc/epoxy/secret/read-token }
+{{- if .Values.serviceMonitor.metricsToken }}
+- { name: EPOXY_METRICS_TOKEN_FILE, value: /etc/epoxy/secret/metrics-token }
+{{- end }}
 {{- if .Values.identities }}
 - { name: EPOXY_CONFIG, value: /etc/epoxy/identities/epoxy.json }
 {{- end }}

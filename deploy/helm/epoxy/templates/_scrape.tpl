@@ -4,7 +4,7 @@
 scheme: https
 interval: {{ $.Values.serviceMonitor.interval }}
 authorization:
-  credentials: { name: {{ $secret }}, key: {{ $.Values.serviceMonitor.tokenKey | default "read-token" | quote }} }
+  credentials: { name: {{ $secret }}, key: {{ ternary "metrics-token" ($.Values.serviceMonitor.tokenKey | default "read-token") ($.Values.serviceMonitor.metricsToken | default false) | quote }} }
 tlsConfig:
   # Prometheus connects to the pod's address, which is not in the certificate.
   serverName: {{ (urlParse (include "epoxy.self" $ | fromJson).apiUrl).hostname | quote }}
