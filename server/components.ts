@@ -20,6 +20,7 @@ import { live } from "./access/live.ts";
 import { buildName } from "./build-name.ts";
 import { systemClock, systemRandom } from "./clock.ts";
 import { createOthers, type Others } from "./console/others.ts";
+import { tokenLabelsOf } from "./http/usage.ts";
 import { createHttpPeers, type HttpPeers } from "./peers/client.ts";
 import { type ConnectPeer, createConnectPeer } from "./peers/connect.ts";
 import { createWanDelays } from "./peers/wan.ts";
@@ -101,6 +102,7 @@ export async function assemble(
     () => replica?.report() ?? null,
     () => store.reachable() && safetyCheck.full() === null,
     auditLog?.isStalled,
+    () => (role === "server" ? tokenLabelsOf(liveSettings.tokens.now()) : []),
   );
   const { meter } = metrics;
   const wan =

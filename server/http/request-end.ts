@@ -7,6 +7,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Guard } from "../access/guards.ts";
+import type { TokenPermissions } from "../access/tokens.ts";
 import { routeOf } from "./errors.ts";
 
 /** The status that nginx logs when a client disconnects before the response. */
@@ -19,6 +20,8 @@ export type EndedRequest = {
   readonly ms: number;
   readonly headers: IncomingHttpHeaders;
   readonly instance: InstanceId | null;
+  /** Null if the route needs no token, or the request has no valid one. */
+  readonly permissions: TokenPermissions | null;
 };
 export type RequestObserver = (ended: EndedRequest) => void;
 
@@ -40,7 +43,7 @@ export function reportRequestEnds(
   const end = (request: FastifyRequest, reply: FastifyReply, status: number) => {
     if (request.isReported) return;
     request.isReported = true;
-    const { method, headers, instance } = request;
+    const { method, headers, instance, permissions } = request;
     const ended = {
       method,
       route: routeOf(request.routeOptions) ?? "none",
@@ -48,6 +51,7 @@ export function reportRequestEnds(
       ms: reply.elapsedTime,
       headers,
       instance,
+      permissions,
     };
     for (const observe of observers) observe(ended);
   };

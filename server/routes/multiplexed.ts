@@ -10,7 +10,6 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { Guard } from "../access/guards.ts";
 import { checkScope, type Scope, type TokenPermissions } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
-import type { AppDeps } from "../http/app-deps.ts";
 import type { AuditEntry } from "../http/audit.ts";
 import { checkCluster } from "../http/cluster-check.ts";
 import { checkIgnoredHeaders, ONE_KEY_ROUTE } from "../http/conditions.ts";
@@ -19,6 +18,7 @@ import { expected, parseQuery, presentValueFromJson } from "../http/json.ts";
 import { createReadBudget, type ReadBudget } from "../http/read-budget.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { CLIENT_CLOSED_REQUEST, type RequestObserver } from "../http/request-end.ts";
+import type { WriteDeps } from "../http/usage.ts";
 import { keyResponseOf, serveKeyRead, serveKeyWrite } from "./kv.ts";
 import { parseList, parseRequest } from "./multiplexed-requests.ts";
 import { openResponse, type ResponseStream } from "./multiplexed-response.ts";
@@ -60,7 +60,7 @@ export const advertiseMultiplexing: Guard = (_request, reply) =>
   void reply.header(MULTIPLEX_HEADER, MULTIPLEXED_MAX);
 
 /** @returns a function that handles one request and sends its response line. It never rejects */
-function createRequestHandler(deps: AppDeps, { admission, observers }: MultiplexDeps) {
+function createRequestHandler(deps: WriteDeps, { admission, observers }: MultiplexDeps) {
   const handlers = handlersOf(deps, admission);
   const mapError = createErrorMapper(deps);
 
@@ -122,6 +122,7 @@ function createRequestHandler(deps: AppDeps, { admission, observers }: Multiplex
       ms: deps.clock.monotonicMs() - startMs,
       headers: request.headers,
       instance: request.instance,
+      permissions: carrier.permissions,
     };
     for (const observe of observers) observe(ended);
     const start = `{"request":${at},"status":${response.status},${wait}"body":`;
@@ -133,7 +134,7 @@ function createRequestHandler(deps: AppDeps, { admission, observers }: Multiplex
 
 export function addMultiplexedRoute(
   app: FastifyInstance,
-  deps: AppDeps,
+  deps: WriteDeps,
   multiplexDeps: MultiplexDeps,
 ): void {
   const handleOne = createRequestHandler(deps, multiplexDeps);
@@ -179,7 +180,7 @@ function isReadRoute(method: string, route: string): boolean {
   return method === "GET" || route === "/v1/reads";
 }
 
-function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
+function handlersOf(deps: WriteDeps, admission: Admission): readonly Handler[] {
   const readOne = async (request: RouteRequest): Promise<RouteResponse> => {
     const { status, entry, read } = await serveKeyRead(deps, admission, request);
     if (status !== 200) return { status, dataBytes: 0, isRead: true, body: () => null };

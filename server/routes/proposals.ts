@@ -4,10 +4,10 @@ import { instanceName } from "../../protocol/ids.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
 import { checkScope } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
-import type { AppDeps } from "../http/app-deps.ts";
 import { jsonPayload } from "../http/large-json.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { idempotencyKeyOf, timeoutOf } from "../http/request-headers.ts";
+import type { WriteDeps } from "../http/usage.ts";
 import { traceOf } from "../telemetry/trace.ts";
 import { describeCommands } from "./audit-commands.ts";
 import { checkCommands, mayWriteAllKeys } from "./command-permissions.ts";
@@ -16,7 +16,11 @@ import { firstInstance } from "./repeated.ts";
 import { ProposalHeaders } from "./schemas/headers.ts";
 import { ProposalBody, ProposalResponse } from "./schemas/proposals.ts";
 
-export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
+export function addProposalRoutes(
+  app: FastifyInstance,
+  deps: WriteDeps,
+  admission: Admission,
+): void {
   app.post(
     "/v1/proposals",
     {
@@ -48,7 +52,7 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
 
 /** @throws EpoxyError badRequest, and what `Replica.propose` throws */
 export async function propose(
-  deps: AppDeps,
+  deps: WriteDeps,
   admission: Admission,
   request: RouteRequest,
 ): Promise<RouteResponse> {
@@ -63,7 +67,9 @@ export async function propose(
     timeoutMs: timeoutOf(request.headers),
     trace: traceOf(request.headers),
   };
-  const { instance, path, outcome } = await admission.run(() => deps.replica.propose(input), {
+  const write = () =>
+    deps.usage.write(request.permissions, input, () => deps.replica.propose(input));
+  const { instance, path, outcome } = await admission.run(write, {
     commands: countCommandKeys(commands),
   });
   request.instance = instance;

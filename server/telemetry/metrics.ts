@@ -225,6 +225,16 @@ export const METRICS = {
     help: "Responses of the public API, including one for each multiplexed request.",
     labels: ["method", "route", "status"],
   },
+  epoxy_token_requests_total: {
+    type: "counter",
+    help: "Requests with a valid token, including each multiplexed request. A token appears as in `epoxy_token_watchers`, and all clients of a server without tokens as `no token`.",
+    labels: ["token"],
+  },
+  epoxy_token_written_bytes_total: {
+    type: "counter",
+    help: "Bytes of the commands, results and idempotency records that a token has written through this server. A failed condition counts with the value that it returns.",
+    labels: ["token"],
+  },
   epoxy_meter_unknown_total: {
     type: "counter",
     help: "Measurements under a name or label that is not in this table.",
@@ -241,11 +251,14 @@ export type Metrics = { readonly meter: Meter; readonly registry: Registry };
  *   before its start
  * @param storeTakesWrites called then, too, since a replica's own report does not change when it
  *   loses its store or that is full
+ * @param tokens the labels of the configured tokens, so that the series of a token end when a
+ *   reload removes it
  */
 export function createMetrics(
   report: () => ReplicaReport | null,
   storeTakesWrites: () => boolean = () => true,
   isAuditStalled: () => boolean = () => false,
+  tokens: () => readonly string[] = () => [],
 ): Metrics {
   const registry = new Registry();
   addRuntimeMetrics(registry);
@@ -253,8 +266,11 @@ export function createMetrics(
     counter: new Map<string, Recorder>(),
     histogram: new Map<string, Recorder>(),
   };
-  for (const [name, spec] of Object.entries<MetricSpec>(METRICS))
-    recorders[spec.type].set(name, register(registry, name, spec));
+  const tokenLabels = () => tokens().map((token) => ({ token }));
+  for (const [name, spec] of Object.entries<MetricSpec>(METRICS)) {
+    const current = spec.labels.includes("token") ? tokenLabels : undefined;
+    recorders[spec.type].set(name, register(registry, name, spec, current));
+  }
   registerReplicaGauges(registry, report, storeTakesWrites, isAuditStalled);
   registerPeerGauges(registry, report);
 
@@ -274,10 +290,15 @@ export function createMetrics(
   return { meter, registry };
 }
 
-function register(registry: Registry, name: string, spec: MetricSpec): Recorder {
+function register(
+  registry: Registry,
+  name: string,
+  spec: MetricSpec,
+  current?: () => readonly Labels[],
+): Recorder {
   const config = { name, help: spec.help, labelNames: spec.labels };
   if (spec.type === "histogram") return createHistogram(registry, config, spec.buckets);
-  const count = createCounter(registry, config);
+  const count = createCounter(registry, config, current);
   for (const labels of spec.known ?? []) count(labels, 0);
   return count;
 }

@@ -22,12 +22,18 @@ type Series = { readonly labels: Labels; readonly counts: number[]; sum: number 
 /** A trie with one level for each label. */
 type Node = { readonly children: Map<string, Node>; series: Series | null };
 
-export function createCounter(registry: Registry, config: MetricConfig): Recorder {
-  const { all, find } = createSeries(config.labelNames, 0);
+/** @param current if given, each scrape keeps exactly these series, and starts new ones at 0 */
+export function createCounter(
+  registry: Registry,
+  config: MetricConfig,
+  current?: () => readonly Labels[],
+): Recorder {
+  const { all, find, retain } = createSeries(config.labelNames, 0);
   new Counter({
     ...config,
     registers: [registry],
     collect() {
+      if (current !== undefined) retain(current());
       this.reset();
       for (const { labels, sum } of all) this.inc(labels, sum);
     },
@@ -115,6 +121,13 @@ function createSeries(labelNames: readonly string[], buckets: number) {
     return node.series;
   }
 
+  function retain(current: readonly Labels[]): void {
+    const kept = current.flatMap((labels) => find(labels) ?? []);
+    all.length = 0;
+    root.children.clear();
+    for (const series of kept) Object.assign(find(series.labels) as Series, series);
+  }
+
   if (labelNames.length === 0) find({});
-  return { all, find };
+  return { all, find, retain };
 }

@@ -171,6 +171,15 @@ test(
   },
 );
 
+test("the largest writers are summed over the datacenters, without idle tokens", options, () => {
+  const all = healthy();
+  const written = (token: string) => `epoxy_token_written_bytes_total{token="${token}"}`;
+  set(all, "server-1", { [written("shop")]: grows(1_500), [written("idle")]: stays(7) });
+  set(all, "server-2", { [written("shop")]: grows(3_000) });
+  const exp_samples = [{ labels: '{token="shop"}', value: 300 }];
+  check(all, { ...shows("Largest writers", 0), exp_samples });
+});
+
 test("clock skew and the append-only file are shown by datacenter", options, () => {
   const all = healthy();
   set(all, "server-2", {
