@@ -12,7 +12,7 @@ export function isTooLarge(outcome: EntryOutcome): boolean {
 }
 
 /** The most bytes that one result takes in addition to its value. */
-const RESULT_BYTES = 16;
+export const RESULT_BYTES = 16;
 
 export function outcomeBytes(outcome: EntryOutcome): number {
   return outcome.kind === "results" ? resultsBytes(outcome.results) : 0;

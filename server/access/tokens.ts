@@ -37,6 +37,8 @@ type TokenAttributes = {
   readonly idempotencyNamespace?: string | undefined;
   /** The most watch streams that the token may have open at one server. */
   readonly watchers?: number | undefined;
+  /** The rate at which the token may write through one server. */
+  readonly writeBytesPerSecond?: number | undefined;
 };
 type Entry = Permission & TokenAttributes & Partial<Claims>;
 type Claims = { readonly issuer: string; readonly audience: string; readonly subject: string };
@@ -185,7 +187,8 @@ export function withoutAttributes(authorization: string): string {
   if (!authorization.includes("=")) return authorization;
   const [scheme, token, ...words] = authorization.split(/[ \t]+/);
   const hasAttributes =
-    words.length > 0 && words.every((word) => /^(name|idempotencyNamespace|watchers)=/.test(word));
+    words.length > 0 &&
+    words.every((word) => /^(name|idempotencyNamespace|watchers|writeBytesPerSecond)=/.test(word));
   return hasAttributes ? `${scheme} ${token}` : authorization;
 }
 

@@ -2,26 +2,28 @@
  * Counts the bytes that each token writes. Results count too, because the log and the idempotency
  * record keep them, and the result of a failed condition has the key's whole value.
  */
-import type { ProposeInput } from "../../proposals/api.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
 import type { Command, EntryOutcome } from "../../protocol/types.ts";
 import { entryWeight } from "../../protocol/wire/weight.ts";
 import { type ApiToken, describeToken, type TokenPermissions } from "../access/tokens.ts";
 import type { AppDeps } from "./app-deps.ts";
+import { createWriteLimit, type Write } from "./write-limit.ts";
 
 /** About the size of an idempotency record without its results. */
 const RECORD_BYTES = 256;
 
-type Write = Pick<ProposeInput, "commands" | "idempotencyKey" | "timeoutMs">;
 export type Usage = {
-  /** Calls `propose`, and counts the write unless it was refused. */
+  /**
+   * Calls `propose`, and counts the write unless it was refused.
+   * @throws EpoxyError overloaded if the write exceeds the token's limit
+   */
   write<T extends { readonly outcome: EntryOutcome }>(
     permissions: TokenPermissions,
     write: Write,
     propose: () => Promise<T>,
   ): Promise<T>;
-  /** Counts a command that the replica has proposed by itself for a request of this token. */
+  /** Counts a command of a renewal or a revocation, which no limit refuses. */
   count(permissions: TokenPermissions, command: Command): void;
 };
 export type WriteDeps = AppDeps & { readonly usage: Usage };
@@ -32,6 +34,7 @@ export function tokenLabelsOf(entries: readonly ApiToken[]): string[] {
 }
 
 export function createUsage(deps: AppDeps): Usage {
+  const reserve = createWriteLimit(deps);
   const count = (permissions: TokenPermissions, bytes: number) =>
     deps.meter.count(
       "epoxy_token_written_bytes_total",
@@ -42,13 +45,20 @@ export function createUsage(deps: AppDeps): Usage {
     async write(permissions, write, propose) {
       const { commands, idempotencyKey } = write;
       const ownBytes = weightOf(commands) + (idempotencyKey === null ? 0 : RECORD_BYTES);
+      const [entry] = permissions;
+      const settle =
+        entry?.writeBytesPerSecond === undefined ? null : await reserve(entry, write, ownBytes);
       try {
         const result = await propose();
-        count(permissions, ownBytes + outcomeBytes(result.outcome));
+        const bytes = ownBytes + outcomeBytes(result.outcome);
+        count(permissions, bytes);
+        settle?.(bytes);
         return result;
       } catch (error) {
+        // A write that may still be executed keeps its whole reservation.
         if (error instanceof EpoxyError && error.code === "outcomeUnknown")
           count(permissions, ownBytes);
+        else settle?.(0);
         throw error;
       }
     },

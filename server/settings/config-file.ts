@@ -53,6 +53,7 @@ const TokenEntry = Type.Object(
     name: Type.Optional(Text),
     idempotencyNamespace: Type.Optional(Text),
     watchers: Type.Optional(Type.Integer()),
+    writeBytesPerSecond: Type.Optional(Type.Integer()),
   },
   closed,
 );

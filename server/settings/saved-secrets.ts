@@ -208,7 +208,7 @@ function apiTokens(
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;
     const hint =
       source.endsWith("_FILE") && /\s[^\s=]*=/.test(text)
-        ? ", and only name=…, idempotencyNamespace=… and watchers=… may follow it"
+        ? ", and only name=…, idempotencyNamespace=…, watchers=… and writeBytesPerSecond=… may follow it"
         : "";
     if (!isWellFormedToken(text))
       problems.push(
@@ -229,5 +229,5 @@ function missingTokenMessage(source: string): string {
   const [what, remedy] = source.endsWith("_FILE")
     ? ["a line", "write the token first, and its attributes after it on the same line"]
     : ["a token", "replace it with the token itself"];
-  return `${what} in ${source} begins with name=, idempotencyNamespace= or watchers=, so it grants nothing, and no token gets that attribute: ${remedy}`;
+  return `${what} in ${source} begins with name=, idempotencyNamespace=, watchers= or writeBytesPerSecond=, so it grants nothing, and no token gets that attribute: ${remedy}`;
 }

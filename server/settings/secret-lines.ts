@@ -32,11 +32,13 @@ export function withoutComments(lines: readonly string[]): string[] {
 
 /**
  * Whether an attribute stands where the token belongs, as after a line break or an unset variable.
- * Anyone could guess such a token. Release 0.4.0 accepted a token that begins with `watchers=`, so
- * it stays one if what follows is long enough to be a secret.
+ * Anyone could guess such a token. Older releases accepted a token that begins like a numeric
+ * attribute, so it stays one if what follows is long enough to be a secret.
  */
 export function lacksToken(line: string): boolean {
-  return /^[\s"']*(name=|idempotencyNamespace=|watchers(Max)?=(?!\S{16}))/i.test(line);
+  return /^[\s"']*(name=|idempotencyNamespace=|(watchers(Max)?|writeBytesPerSecond)=(?!\S{16}))/i.test(
+    line,
+  );
 }
 
 type TokenLine = {
@@ -45,11 +47,12 @@ type TokenLine = {
   readonly idempotencyNamespace?: string;
   /** NaN if it is not a whole number. */
   readonly watchers?: number;
+  readonly writeBytesPerSecond?: number;
 };
 
 /**
- * Parses `TOKEN name=NAME idempotencyNamespace=NAMESPACE watchers=N`. Any other line is returned
- * whole, and its spaces make it an invalid token.
+ * Parses `TOKEN name=NAME idempotencyNamespace=NAMESPACE watchers=N writeBytesPerSecond=N`. Any
+ * other line is returned whole, and its spaces make it an invalid token.
  *
  * `watchers=N` is shorter than any token for every valid N, so an older server refuses it even on a
  * line of its own.
@@ -57,9 +60,12 @@ type TokenLine = {
 export function parseTokenLine(line: string): TokenLine {
   const [token = "", ...words] = line.trim().split(/[ \t]+/);
   const pairs = words
-    .filter((word) => /^(name|idempotencyNamespace|watchers)=[^=]*$/.test(word))
+    .filter((word) => /^(name|idempotencyNamespace|watchers|writeBytesPerSecond)=[^=]*$/.test(word))
     .map((word) => word.split("="))
-    .map(([name, text = ""]) => [name, name === "watchers" ? wholeNumberOf(text) : text]);
+    .map(([name, text = ""]) => [
+      name,
+      name === "watchers" || name === "writeBytesPerSecond" ? wholeNumberOf(text) : text,
+    ]);
   const attributes = Object.fromEntries(pairs);
   return Object.keys(attributes).length === words.length
     ? { token, ...attributes }

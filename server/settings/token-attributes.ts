@@ -8,6 +8,10 @@ import { SETTINGS } from "./table.ts";
 
 const ATTRIBUTE = /^[A-Za-z0-9][\w.@-]{0,62}$/;
 const RISK = "a retry can execute twice";
+const RANGES = {
+  watchers: [1, SETTINGS.watchersMax.max],
+  writeBytesPerSecond: [1_000, 1_000_000_000],
+} as const;
 
 type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
 
@@ -37,13 +41,15 @@ export function resolveAttributes(
   };
   const names = collect("name");
   const namespaces = collect("idempotencyNamespace");
-  const caps = collectCaps(entries, problems);
-  if (names.size + namespaces.size + caps.size === 0) return [...entries];
+  const caps = collectCaps(entries, "watchers", problems);
+  const rates = collectCaps(entries, "writeBytesPerSecond", problems);
+  if (names.size + namespaces.size + caps.size + rates.size === 0) return [...entries];
   const tokens = entries.map((entry) => ({
     ...entry,
     name: names.get(credentialOf(entry)),
     idempotencyNamespace: namespaces.get(credentialOf(entry)),
     watchers: caps.get(credentialOf(entry)),
+    writeBytesPerSecond: rates.get(credentialOf(entry)),
   }));
   // These two catch a rotation in which the new token lacks the namespace of the old one.
   const byName = new Map(tokens.map((each) => [each.name, each.idempotencyNamespace]));
@@ -70,19 +76,23 @@ export function resolveAttributes(
   return tokens;
 }
 
-/** The caps on watchers, by token. */
-function collectCaps(entries: readonly ApiToken[], problems: string[]): Map<string, number> {
-  const { max } = SETTINGS.watchersMax;
+/** The values of a numeric attribute, by token. */
+function collectCaps(
+  entries: readonly ApiToken[],
+  field: keyof typeof RANGES,
+  problems: string[],
+): Map<string, number> {
+  const [min, max] = RANGES[field];
   const caps = new Map<string, number>();
   for (const entry of entries) {
-    const { watchers, scope } = entry;
-    if (watchers === undefined) continue;
-    const what = `the attribute watchers of a token of scope ${scope}`;
-    if (!(watchers >= 1 && watchers <= max))
-      problems.push(`${what} must be a whole number from 1 to ${max}`);
-    else if ((caps.get(credentialOf(entry)) ?? watchers) !== watchers)
+    const cap = entry[field];
+    if (cap === undefined) continue;
+    const what = `the attribute ${field} of a token of scope ${entry.scope}`;
+    if (!(cap >= min && cap <= max))
+      problems.push(`${what} must be a whole number from ${min} to ${max}`);
+    else if ((caps.get(credentialOf(entry)) ?? cap) !== cap)
       problems.push(`${what} differs between its entries: give it only one`);
-    else caps.set(credentialOf(entry), watchers);
+    else caps.set(credentialOf(entry), cap);
   }
   return caps;
 }

@@ -26,6 +26,7 @@ import { tombstones } from "./tombstones.ts";
 import { truncation } from "./truncation.ts";
 import { undelete } from "./undelete.ts";
 import { voterCommits } from "./voter-commits.ts";
+import { writeLimit } from "./write-limit.ts";
 
 export const mutants: readonly Mutant[] = [
   ...protocolRules,
@@ -54,5 +55,6 @@ export const mutants: readonly Mutant[] = [
   ...clientLearners,
   ...consul,
   ...identities,
+  ...writeLimit,
   ...stack,
 ];

@@ -183,7 +183,7 @@ test("a server and a gateway accept the whole line of a named token, as Promethe
   for (const [line, isAccepted] of [
     [`${A} name=monitor`, true],
     [`${A}\tidempotencyNamespace=other  name=other`, true],
-    [`${A} name=monitor watchers=5`, true],
+    [`${A} name=monitor watchers=5 writeBytesPerSecond=1000`, true],
     [`${B} name=monitor`, false],
     [`${A} scope=admin`, false],
     ["name=monitor", false],

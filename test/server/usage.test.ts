@@ -1,11 +1,17 @@
-/** The metrics of each token's requests and writes. */
+/** The metrics of each token's requests and writes, and the limit on its writes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { tokenOf } from "../../cli/client-credentials.ts";
+import { defaultLimits } from "../../protocol/limits.ts";
+import { outcomeBytes } from "../../protocol/results.ts";
 import { live } from "../../server/access/live.ts";
 import { tokenLabelsOf } from "../../server/http/usage.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { createMetrics } from "../../server/telemetry/metrics.ts";
+import { configFolder } from "../support/certificates.ts";
 import { virtualClient } from "../support/clients.ts";
+import { blocksOf } from "../support/doc-blocks.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import { set } from "../support/virtual-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 
@@ -42,7 +48,7 @@ async function served(t, entries) {
       payload,
       headers: { authorization: `Bearer ${SHOP}`, ...headers },
     });
-  return { cluster, tokens, series, connect, send };
+  return { cluster, urlOf, tokens, series, connect, send };
 }
 
 /** Requests that write a value of this size, by each route that takes one. */
@@ -103,4 +109,215 @@ test("a reload ends the series of removed tokens, and keeps the counts of the ot
   assert.deepEqual(await series("written_bytes"), { shop, new: 0 });
   await connect(SHOP).put("a", "1");
   assert.deepEqual(await series("requests"), { shop: 2, new: 0 });
+});
+
+const BURST_BYTES = 8 * 1024 * 1024;
+const IF_ABSENT = { "if-none-match": "*" };
+const codeOf = (call) =>
+  call.then(
+    () => "ok",
+    ({ code }) => code,
+  );
+const documented = () =>
+  blocksOf("SECURITY.md").find((block) => block.text.includes("writeBytesPerSecond=")).text;
+
+function assertLimited(response, what) {
+  // A multiplexed response has one line, with the status in it.
+  const { status = response.statusCode, body = response.json(), retryAfter } = response.json();
+  assert.deepEqual([status, body.error?.reason], [429, "writeLimit"], what);
+  assert.ok(Number(retryAfter ?? response.headers["retry-after"]) >= 1, what);
+}
+
+/** The rate is below the settings' minimum, so that an empty bucket stays empty during a test. */
+async function limited(t) {
+  const [entry] = load(`${SHOP} name=shop`).tokens;
+  const server = await served(t, [{ ...entry, writeBytesPerSecond: 0.01 }]);
+  await server.cluster.propose(1, set("large", text(1_000_000)));
+  const exhaust = async (at = 1) => {
+    for (let bytes = 2 ** 20; bytes >= 1; bytes /= 2)
+      while ((await server.send("PUT", "/v1/kv/f", text(bytes), {}, at)).statusCode === 200);
+  };
+  return { ...server, exhaust };
+}
+
+test("at its limit, every way to write is refused before anything is proposed", async (t) => {
+  const { cluster, series, send, exhaust } = await limited(t);
+  const { id } = (await send("POST", "/v1/leases", { ttlMs: 60_000 })).json();
+  await exhaust();
+  const { shop } = await series("written_bytes");
+  assert.ok(shop > BURST_BYTES - 100 && shop <= BURST_BYTES, `${shop}`);
+  const { store } = cluster.process(1);
+  const before = await store.lastChange();
+  const mixed = [
+    { kind: "delete", key: "a" },
+    { kind: "add", key: "n", delta: 1 },
+  ];
+  for (const request of [
+    ...writesOf("a", text(100), id),
+    ["POST", "/v1/leases", { ttlMs: 60_000 }, { "idempotency-key": "a grant" }],
+    ["POST", "/v1/proposals", { commands: [{ kind: "txn", checks: [], commands: mixed }] }],
+    ["DELETE", "/v1/kv/large", undefined, IF_ABSENT],
+  ])
+    assertLimited(await send(...request), request[1]);
+  assert.equal(await store.lastChange(), before);
+});
+
+test("at its limit, a token renews, releases and deletes", async (t) => {
+  const { connect, send, exhaust } = await limited(t);
+  const client = connect(SHOP);
+  const { id } = (await send("POST", "/v1/leases", { ttlMs: 60_000, forKey: true })).json();
+  for (const key of ["a", "b", "c/1"]) await client.put(key, "1");
+  const { version } = await client.get("large");
+  const options = [{}, { ordered: true }, { limit: 2 }];
+  const hold = ([first, ...rest]) =>
+    client.lock(`lock-${rest.length}`, first, async ({ signal }) => {
+      await (rest.length > 0 ? hold(rest) : exhaust().then(() => virtualClock.sleep(30_000)));
+      assert.equal(signal.aborted, false);
+    });
+  await hold(options);
+  assert.deepEqual((await send("GET", "/v1/kv?prefix=lock-")).json().entries, []);
+  assert.equal((await send("POST", `/v1/leases/${id}/release`)).statusCode, 200);
+  await client.delete("a");
+  assert.equal(await codeOf(client.delete("b", { ifVersion: 99 })), "preconditionFailed");
+  await client.delete("large", { ifVersion: version });
+  assert.equal(await client.deletePrefix("c/"), 1);
+});
+
+test("at its limit, a server that lags admits a retry and a conditional delete", async (t) => {
+  const { cluster, send, exhaust } = await limited(t);
+  await exhaust(3);
+  cluster.intercept(({ to, request }) =>
+    to === 3 && /commit/i.test(request.kind) ? 300 : "deliver",
+  );
+  const grant = { ttlMs: 60_000, firstWrite: { key: "b", value: "1" } };
+  for (const request of [
+    ["PUT", "/v1/kv/a", text(100)],
+    ["POST", "/v1/leases", grant],
+  ]) {
+    const headers = { "idempotency-key": request[1] };
+    const first = await send(...request, headers, 1);
+    assert.deepEqual((await send(...request, headers, 3)).json(), first.json());
+  }
+  const { version } = (await send("PUT", "/v1/kv/large", text(2_000))).json();
+  const deleted = await send(
+    "DELETE",
+    "/v1/kv/large",
+    undefined,
+    { "if-match": `"${version}"` },
+    3,
+  );
+  assert.equal(deleted.statusCode, 200);
+});
+
+test("at its limit, a waiter that has its place still gets the lock", async (t) => {
+  const { send, exhaust } = await limited(t);
+  const grant = async () => (await send("POST", "/v1/leases", { ttlMs: 60_000 })).json().id;
+  const acquire = async (lease) =>
+    (
+      await send("POST", `/v1/leases/${lease}/acquire`, { key: "a", value: "me", waitMs: 100 })
+    ).json().ok;
+  const [holder, waiter] = [await grant(), await grant()];
+  assert.deepEqual([await acquire(holder), await acquire(waiter)], [true, false]);
+  await exhaust();
+  await send("DELETE", `/v1/leases/${holder}`);
+  assert.equal(await acquire(waiter), true);
+});
+
+test("results are reserved before they exist, and a refusal leaves no debt", async (t) => {
+  const { connect, send } = await limited(t);
+  const client = connect(SHOP);
+  const put = () => codeOf(client.put("large", "{}", { ifAbsent: true }));
+  const codes = await Promise.all(Array.from({ length: 40 }, put));
+  assert.equal(codes.filter((code) => code === "preconditionFailed").length, 8);
+  const gets = Array.from({ length: 100 }, () => ({ kind: "get", key: "new" }));
+  const commands = [{ kind: "set", key: "new", value: text(10_000) }, ...gets];
+  assertLimited(await send("POST", "/v1/proposals", { commands }));
+  await client.put("alive", "1", { ttlMs: 10_000 });
+  assert.ok((await client.elect("leader", "a")).isValid());
+});
+
+test("the largest request fits, and what a write does not use is refunded", async (t) => {
+  const { send } = await limited(t);
+  const check = {
+    kind: "txn",
+    checks: [{ key: "large", expectNoneOf: [null] }],
+    commands: [{ kind: "set", key: "a", value: "1" }],
+  };
+  for (let i = 0; i < 10; i++) {
+    assert.equal((await send("POST", "/v1/proposals", { commands: [check] })).statusCode, 200);
+    const invalid = { ttlMs: 1, firstWrite: { key: "a", value: text(1_000_000) } };
+    assert.equal((await send("POST", "/v1/leases", invalid)).statusCode, 400);
+  }
+  const value = text(defaultLimits.requestBytesMax / 4 - 100);
+  const commands = ["a", "b", "c", "d"].map((key) => ({
+    kind: "checkAndSet",
+    key,
+    expectVersion: 99,
+    newValue: value,
+  }));
+  assert.equal((await send("POST", "/v1/proposals", { commands })).statusCode, 200);
+});
+
+test("a team that repeats failed conditions stays within the bound of SECURITY.md, and harms nobody", async (t) => {
+  const { tokens } = load(`${documented()}\n${BILLING}`);
+  const [token, rate] = [tokens[0].token.reveal(), tokens[0].writeBytesPerSecond];
+  const { cluster, urlOf, connect } = await served(t, tokens);
+  const [owner, other] = [connect(token), connect(BILLING)];
+  const timePut = async () => {
+    const startMs = virtualClock.monotonicMs();
+    await other.put("billing/a", "1");
+    return virtualClock.monotonicMs() - startMs;
+  };
+  await timePut();
+  const usualMs = await timePut();
+  await owner.put("large", text(200_000));
+  const leaders = [await owner.elect("reports", "a"), await other.elect("billing", "b")];
+
+  const seconds = 90;
+  const endMs = virtualClock.monotonicMs() + 1_000 * seconds;
+  const isRunning = () => virtualClock.monotonicMs() < endMs;
+  const codes = new Set();
+  const repeat = async (_, i) => {
+    const endpoints = [0, 1, 2].map((next) => urlOf(1 + ((i + next) % 3)));
+    const client = virtualClient(t, { endpoints, token, timeoutMs: 5_000 });
+    while (isRunning()) codes.add(await codeOf(client.put("large", "{}", { ifAbsent: true })));
+  };
+  const flood = Promise.all(Array.from({ length: 40 }, repeat));
+  for (; isRunning(); await virtualClock.sleep(500)) {
+    const ms = await timePut();
+    assert.ok(ms <= usualMs + 5, `${ms} ms instead of ${usualMs}`);
+  }
+  await owner.delete("large");
+  await flood;
+
+  assert.ok(codes.has("preconditionFailed") && codes.has("overloaded"), [...codes].join());
+  assert.ok(leaders.every((leader) => leader.isValid()));
+  const { store } = cluster.process(2);
+  const ids = await store.recordIds("idempotency", { prefix: "", after: null, limit: 100_000 });
+  const stored = (await store.read("idempotency", ids)).reduce(
+    (sum, { outcome }) => sum + outcomeBytes(outcome),
+    0,
+  );
+  const bound = 3 * (BURST_BYTES + rate * seconds);
+  assert.ok(stored <= bound && stored > 0.95 * bound, `${stored} of ${bound} bytes`);
+});
+
+test("the limit applies to all entries of a token, and a wrong one is refused", (t) => {
+  const entries = [
+    { scope: "write", prefix: "a/", token: SHOP },
+    { scope: "write", prefix: "b/", token: SHOP, writeBytesPerSecond: 5_000 },
+    { scope: "write", token: BILLING },
+  ];
+  const { tokens, warnings } = load(`${documented()}\nwriteBytesPerSecond=10000`, {
+    tokens: entries,
+  });
+  assert.deepEqual(
+    tokens.map((each) => each.writeBytesPerSecond),
+    [10_000, 5_000, 5_000, undefined],
+  );
+  assert.match(warnings.join(), /grants nothing/);
+  const { folder } = configFolder(t, {}, { file: documented() });
+  assert.equal(tokenOf({ tokenFile: `${folder}/file` }), "a-secret-of-the-reports");
+  for (const rate of ["", "999", "1e4", "10kB", "1000000001"])
+    assert.throws(() => load(`${SHOP} writeBytesPerSecond=${rate}`), /from 1000 to 1000000000/);
 });

@@ -47,7 +47,7 @@ requireClientCertificates: false
 # Services that authenticate with a JWT, in addition to the Secret's tokens (docs/operating/identities.md). Give every release the same list.
 # The first entry restarts the pod. Later changes, also of `keySets`, reach the running pod.
 #   - scope: write
-#     prefix: carts/ # optional, as are name, idempotencyNamespace and watchers
+#     prefix: carts/ # optional, as are name, idempotencyNamespace, watchers and writeBytesPerSecond
 #     issuer: https://kubernetes.default.svc.cluster.local
 #     audience: epoxy
 #     subject: system:serviceaccount:shop:cart

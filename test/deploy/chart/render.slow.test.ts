@@ -101,7 +101,11 @@ const valueSets = {
     networkPolicy: { clients: from("10.1.0.0/16"), monitoring: from("10.3.0.0/16") },
     serviceMonitor: { enabled: true },
   },
-  identities: withIdentity({ keySet: "paris", watchers: 1_000_000 }),
+  identities: withIdentity({
+    keySet: "paris",
+    watchers: 1_000_000,
+    writeBytesPerSecond: 2_000_000,
+  }),
   formed: { initJob: { enabled: false }, podDisruptionBudget: { maxUnavailable: 1 } },
 };
 
@@ -261,7 +265,7 @@ describe("the chart", { skip: noHelm }, () => {
       stderr: /move the identities into/,
     });
     const { data } = first(rendered.identities, "ConfigMap");
-    assert.match(data["epoxy.json"], /"watchers": 1000000\n/);
+    assert.match(data["epoxy.json"], /"watchers": 1000000,\s+"writeBytesPerSecond": 2000000\n/);
   });
 
   test("Helm resolves the YAML anchors in the guide's identities", async (t) => {

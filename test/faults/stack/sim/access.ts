@@ -14,6 +14,8 @@ export function createAccess() {
     prefix: "",
     token: new Secret(tokenOf(name)),
     idempotencyNamespace: name === "client" ? name : undefined,
+    // Every write is estimated and reserved, but a flood must still reach the replica.
+    writeBytesPerSecond: name === "client" ? 100_000_000 : undefined,
   }));
   let text = "";
   const auditLog = (fields: object) => {

@@ -1,0 +1,125 @@
+/**
+ * Enforces `writeBytesPerSecond` with a token bucket for each entry. The bucket has no debt, so a
+ * large request never blocks the small ones that follow it.
+ */
+import type { ProposeInput } from "../../proposals/api.ts";
+import { countCommandKeys } from "../../proposals/write/batch.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import { RESULT_BYTES } from "../../protocol/results.ts";
+import { meets } from "../../protocol/state-machine.ts";
+import type { Command, Expectation, Key } from "../../protocol/types.ts";
+import type { TokenPermissions } from "../access/tokens.ts";
+import type { AppDeps } from "./app-deps.ts";
+
+/** More than the largest request with the largest results, so every request fits eventually. */
+const BURST_BYTES = 8 * 1024 * 1024;
+/** A delete stays free if its failed conditions return no more, like that of a lost lock. */
+const FREE_RESULT_BYTES = 1_024;
+/** Each value may have a megabyte. */
+const READS_AT_ONCE = 32;
+
+type Deps = Pick<AppDeps, "replica" | "store" | "clock" | "limits">;
+type Entry = TokenPermissions[number];
+export type Write = Pick<ProposeInput, "commands" | "idempotencyKey" | "timeoutMs"> & {
+  /** Asked before a refusal: whether the route lets this write pass nevertheless. */
+  readonly isFree?: () => Promise<boolean>;
+};
+/** Replaces the estimate with the bytes that were really written. */
+type Settle = (bytes: number) => void;
+
+/**
+ * @returns a function that reserves `ownBytes` and the estimated results. It resolves with null for
+ *   a free write, and throws EpoxyError overloaded
+ */
+export function createWriteLimit(deps: Deps) {
+  const { replica, store, clock } = deps;
+  /** When each bucket will be full again. A reload replaces the entries, and so fills them. */
+  const fullAtMs = new WeakMap<Entry, number>();
+  return async (entry: Entry, write: Write, ownBytes: number): Promise<Settle | null> => {
+    const { commands, idempotencyKey, timeoutMs, isFree } = write;
+    const rate = entry.writeBytesPerSecond as number;
+    // A refused client waits a whole second, in which the bucket must not overflow.
+    const capacity = Math.max(BURST_BYTES, rate);
+    const used = () =>
+      Math.max(0, (((fullAtMs.get(entry) ?? 0) - clock.monotonicMs()) * rate) / 1_000);
+    const spend = (bytes: number) =>
+      fullAtMs.set(
+        entry,
+        clock.monotonicMs() + (1_000 * Math.min(capacity, used() + bytes)) / rate,
+      );
+
+    const isDelete = onlyDeletes(commands);
+    const estimate = () => estimateResults(deps, write, isDelete);
+    const resultBytes = await estimate();
+    if (isDelete && resultBytes <= FREE_RESULT_BYTES) return null;
+    const cost = ownBytes + resultBytes + RESULT_BYTES * countCommandKeys(commands);
+    if (used() + cost > capacity) {
+      // A learner or a cut-off voter must give its own refusal, so that the client moves.
+      replica.assertPermits("propose");
+      // This replica may lack the first attempt, or the version that a delete expects.
+      if (isDelete || idempotencyKey !== null || isFree)
+        await replica.awaitAllWrites(timeoutMs / 2);
+      if (isDelete && (await estimate()) <= FREE_RESULT_BYTES) return null;
+      const [record] =
+        idempotencyKey === null ? [] : await store.read("idempotency", [idempotencyKey]);
+      if (record != null || (await isFree?.())) return null;
+    }
+    const missing = used() + cost - capacity;
+    if (missing > 0)
+      throw new EpoxyError(
+        "overloaded",
+        `this token may write ${rate} bytes a second at this server, and the request needs up to ${cost} with its results; nothing was proposed. Write less, or raise the token's attribute writeBytesPerSecond`,
+        { reason: "writeLimit", retryAfterSeconds: Math.ceil(missing / rate) },
+      );
+    spend(cost);
+    return (bytes) => void spend(bytes - cost);
+  };
+}
+
+function onlyDeletes(commands: readonly Command[]): boolean {
+  return commands.every(
+    (command) =>
+      command.kind === "delete" ||
+      (command.kind === "set" && command.value === null) ||
+      (command.kind === "checkAndSet" && command.newValue === null) ||
+      (command.kind === "txn" && onlyDeletes(command.commands)),
+  );
+}
+
+/**
+ * The bytes of the values that the results may have, by the local state. A concurrent write can
+ * make any condition fail, so only those of a delete are evaluated.
+ */
+async function estimateResults(
+  { replica, limits }: Deps,
+  { commands, timeoutMs }: Write,
+  isDelete: boolean,
+): Promise<number> {
+  const returning: { readonly key: Key; readonly expect?: Expectation | null }[] = [];
+  /** A result may also have a value that the request itself writes. */
+  const written = new Map<Key, number>();
+  const visit = (command: Command): void => {
+    if (command.kind === "txn") {
+      returning.push(...command.checks);
+      return command.commands.forEach(visit);
+    }
+    if (!("key" in command)) return;
+    const { kind, key } = command;
+    if (kind === "get" || kind === "addWithin" || ("expect" in command && command.expect !== null))
+      returning.push(command);
+    const value =
+      "value" in command ? command.value : kind === "checkAndSet" ? command.newValue : null;
+    written.set(key, Math.max(written.get(key) ?? 0, value?.length ?? 0));
+  };
+  commands.forEach(visit);
+  let bytes = 0;
+  for (let at = 0; at < returning.length && bytes < limits.resultsBytesMax; at += READS_AT_ONCE) {
+    const sizes = returning.slice(at, at + READS_AT_ONCE).map(async ({ key, expect }) => {
+      const state = await replica.read(key, "local", timeoutMs);
+      if (isDelete && expect != null && meets(state, expect)) return 0;
+      return Math.max(state.value?.length ?? 0, written.get(key) ?? 0);
+    });
+    for (const size of await Promise.all(sizes)) bytes += size;
+  }
+  return Math.min(bytes, limits.resultsBytesMax);
+}

@@ -1,0 +1,99 @@
+import { type Mutant, mutant } from "./mutant.ts";
+
+const LIMIT = "server/http/write-limit.ts";
+const USAGE = "server/http/usage.ts";
+
+/** SECURITY.md, "A limit on writes": each mutant omits one of its rules. */
+export const writeLimit: readonly Mutant[] = [
+  mutant(
+    "the limit ignores results",
+    LIMIT,
+    "ownBytes + resultBytes +",
+    "ownBytes +",
+    "server/usage: results are reserved",
+  ),
+  mutant(
+    "the limit ignores results with the request's own values",
+    LIMIT,
+    "written.get(key) ?? 0);\n    });",
+    "0);\n    });",
+    "server/usage: results are reserved",
+  ),
+  mutant(
+    "a refused write leaves a debt",
+    LIMIT,
+    "    if (missing > 0)\n",
+    "    if (missing > 0 && spend(cost))\n",
+    "server/usage: results are reserved",
+  ),
+  mutant(
+    "the bucket is smaller than the largest request",
+    LIMIT,
+    "BURST_BYTES = 8 *",
+    "BURST_BYTES = 7 *",
+    "server/usage: the largest request fits",
+  ),
+  mutant(
+    "an estimate is never refunded",
+    USAGE,
+    "settle?.(bytes);",
+    "",
+    "server/usage: the largest request fits",
+  ),
+  mutant(
+    "a write that was not proposed is charged",
+    USAGE,
+    "else settle?.(0);",
+    "",
+    "server/usage: the largest request fits",
+  ),
+  mutant(
+    "the limit refuses deletes",
+    LIMIT,
+    "const isDelete = onlyDeletes(commands);",
+    "const isDelete = false;",
+    "server/usage: renews, releases and deletes",
+  ),
+  mutant(
+    "a delete that returns a large value is free",
+    LIMIT,
+    "if (isDelete && resultBytes <= FREE_RESULT_BYTES)",
+    "if (isDelete)",
+    "server/usage: every way to write is refused",
+  ),
+  mutant(
+    "the limit refuses the retry of an applied write",
+    LIMIT,
+    "record != null || ",
+    "",
+    "server/usage: a server that lags",
+  ),
+  mutant(
+    "the limit refuses by stale state",
+    LIMIT,
+    "await replica.awaitAllWrites(timeoutMs / 2);",
+    ";",
+    "server/usage: a server that lags",
+  ),
+  mutant(
+    "the limit refuses a waiter that has its place",
+    "server/routes/locks.ts",
+    "{ ...input, isFree }",
+    "input",
+    "server/usage: a waiter that has its place",
+  ),
+  mutant(
+    "the limit is not applied to the lock route",
+    "server/routes/locks.ts",
+    "(await readOwnEntries(deps, name, lease)).length > 0",
+    "true",
+    "server/usage: every way to write is refused",
+  ),
+  mutant(
+    "the limit's refusal looks like load shedding",
+    LIMIT,
+    'reason: "writeLimit", ',
+    "",
+    "server/usage: results are reserved",
+  ),
+];
