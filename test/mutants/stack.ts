@@ -103,7 +103,7 @@ export const stack: readonly Mutant[] = [
   mutant(
     "campaign: a hand-over is not audited",
     "server/routes/leases.ts",
-    "describeCommands([txn], [result]).keys ?? []",
+    "handedOver = describeCommands([txn], [result]);",
     "[]",
     WRITERS,
   ),
