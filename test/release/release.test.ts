@@ -152,6 +152,10 @@ test("every case of the fault campaign runs once with a single build, except the
 test("every script and program of a step exists", () => {
   const commands = steps.flatMap(({ commands }) => commands).join(" ");
   for (const script of commands.match(/(?<=npm run )\S+/g)) assert.ok(script in scripts, script);
+  // `npm test` takes its files relative to test/.
   for (const path of commands.match(/\S+\.(ts|mjs)\b/g))
-    assert.ok(existsSync(join(repository, path)), path);
+    assert.ok(
+      [".", "test"].some((folder) => existsSync(join(repository, folder, path))),
+      path,
+    );
 });
