@@ -220,6 +220,32 @@ test("HAProxy with the shipped configuration", { skip: noHaproxy }, async (t) =>
     await until("all get the event", () => watches.every((text) => text().includes("an-event")));
   });
 
+  await t.test("keeps the longest wait for a lock open until the hand-over", async () => {
+    const headers = {
+      "content-type": "application/json",
+      "epoxy-timeout-ms": `${fixedLimits.timeoutMaxMs}`,
+    };
+    const post = async (path, body) =>
+      bodyOf(await proxy.request("POST", path, { ...longTimeout, ...asJson(body), headers }), 200);
+    const acquire = ({ id }) =>
+      post(`/v1/leases/${id}/acquire`, { key: "lock", value: id, handOver: true });
+    const grant = () => post("/v1/leases", { ttlMs: 3_600_000 });
+    const [holder, waiter] = [await grant(), await grant()];
+    const { token } = await acquire(holder);
+    const waiting = acquire(waiter);
+    await until("the waiter has its ticket", async () => {
+      const { text } = await active.request("GET", "/v1/kv?prefix=lock/.lock/queue/");
+      return text.includes("ticket");
+    });
+    await succeeds(proxy.request("DELETE", `/v1/leases/${holder.id}`, longTimeout));
+    assert.deepEqual(await waiting, { ok: true, version: 2, token: token + 1 });
+
+    // A waiting request is silent, so the proxy must outlast its whole timeout.
+    const timeouts = shipped("haproxy/haproxy.cfg").matchAll(/timeout (?:client|server) (.*)/g);
+    const outlasts = ([, time]) => 1_000 * /^(\d+)s$/.exec(time)[1] > fixedLimits.timeoutMaxMs;
+    assert.deepEqual([...timeouts].map(outlasts), [true, true]);
+  });
+
   await t.test("passes the largest value, and leaves paths unchanged", async () => {
     const value = "x".repeat(fixedLimits.valueBytesMax);
     await succeeds(proxy.put("a//../b", value, longTimeout));

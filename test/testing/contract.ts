@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import { createClient, fromWire } from "../../epoxy-client/src/client.ts";
-import { apiAt, errorCodeOf } from "../support/api.ts";
+import { apiAt, bodyOf, errorCodeOf, longTimeout } from "../support/api.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 
 type Target = {
@@ -139,6 +139,35 @@ export function describeContract(name: string, targetOf: () => Target): void {
       };
       await Promise.all([client, other].map((each) => each.lock(`${prefix}lock`, long, hold)));
       assert.ok(tokens[1] > tokens[0], `${tokens}`);
+    });
+
+    test("the server queues the leases that ask for a lock, and hands it over in order", async () => {
+      const key = `${prefix}queue`;
+      const acquire = async ({ id }, wait = {}) => {
+        const response = await apiAt(targetOf().url).request("POST", `/v1/leases/${id}/acquire`, {
+          ...longTimeout,
+          headers: { ...longTimeout.headers, "content-type": "application/json" },
+          body: JSON.stringify({ key, value: id, handOver: true, ...wait }),
+        });
+        return bodyOf(response, 200);
+      };
+      const [first, ...waiters] = await Promise.all([1, 2, 3].map(() => client.lease(long)));
+      const { token } = await acquire(first);
+      for (const lease of waiters)
+        assert.deepEqual(await acquire(lease, { waitMs: 1 }), {
+          ok: false,
+          current: first.id,
+          version: 1,
+        });
+      const [second, third] = waiters;
+      // Each version follows the last, so the key was not deleted in between.
+      await first.revoke();
+      assert.equal(await read(key), second.id);
+      assert.deepEqual(await acquire(second), { ok: true, version: 2, token: token + 1 });
+      const [acquired] = await Promise.all([acquire(third), second.revoke()]);
+      assert.deepEqual(acquired, { ok: true, version: 3, token: token + 2 });
+      await third.revoke();
+      assert.deepEqual((await client.list({ prefix: key, read: "linearizable" })).entries, []);
     });
 
     test("a leader is signalled when its lease is revoked, and a candidate takes over", async () => {
