@@ -13,6 +13,7 @@ import { writeResults } from "./files.ts";
 import { type Fault, faults } from "./loss.ts";
 import { regionParts, regionsOf } from "./network.ts";
 import {
+  measureContention,
   measureDisks,
   measureLocks,
   measureLoss,
@@ -73,15 +74,16 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
         measureRoundTrips(scope, programs.goTool, regionsOf[widest]),
       )),
     );
-  if (has("machine") || has("three") || has("locks") || has("loss")) {
+  if (has("machine") || has("three") || has("locks") || has("contention") || has("loss")) {
     await withScope(signal, async (scope) => {
       const injected = has("loss") ? await possibleFaults(scope, base) : [];
       const sitting = { ...base, candidates: await startCandidates(scope, base, programs, 3) };
       if (has("machine")) await measureMachine(sitting);
       if (has("three")) await measureRegions(sitting, "three", has("machine"));
-      const isWarm = has("machine") || has("three");
-      if (has("locks")) await measureLocks(sitting, isWarm);
-      if (has("loss")) await measureLoss(sitting, injected, isWarm || has("locks"));
+      const isWarm = () => results.runs.length > 0;
+      if (has("locks")) await measureLocks(sitting, isWarm());
+      if (has("contention")) await measureContention(sitting, isWarm());
+      if (has("loss")) await measureLoss(sitting, injected, isWarm());
     });
   }
   if (has("disks")) await withScope(signal, (scope) => compareOnDisks(scope, base, programs));

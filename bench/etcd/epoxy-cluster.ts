@@ -61,7 +61,8 @@ export async function startEpoxy(
   return {
     store: "epoxy",
     version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeRedis(redisUrl(first))})`,
-    hasBoundedReads: await hasBoundedReads(first),
+    hasBoundedReads: await hasInApi(first, "maxAgeMs"),
+    hasLockQueue: await hasInApi(first, "acquireLock"),
     endpoints,
     peers: places.map((place) => ({
       target: new URL(peerUrl(place)).host,
@@ -81,9 +82,9 @@ export async function startEpoxy(
   };
 }
 
-async function hasBoundedReads(place: DatacenterPlace): Promise<boolean> {
+async function hasInApi(place: DatacenterPlace, name: string): Promise<boolean> {
   const response = await fetch(`${apiUrl(place)}/openapi.json`);
-  return (await response.text()).includes('"maxAgeMs"');
+  return (await response.text()).includes(`"${name}"`);
 }
 
 function pidsOf(cluster: LocalCluster): ReturnType<Cluster["pids"]> {

@@ -64,6 +64,7 @@ export async function startEtcd(
     store: "etcd",
     version: `etcd ${etcd.version}`,
     hasBoundedReads: false,
+    hasLockQueue: true,
     endpoints,
     peers: members.map(({ peerUrl }) => ({
       target: new URL(peerUrl).host,

@@ -15,8 +15,11 @@ export type Load = {
    * `lock` acquires and releases a lock that no other client wants. In a `hand-over`, the client
    * waits for a holder at the previous endpoint, and the latency is from the start of the release
    * until it has the lock. These two have no ramp, and a failure ends the run.
+   *
+   * With `contend`, all clients take one ordered lock in a loop. Each acquisition is a request, and
+   * its latency is from the start of the previous holder's release. A failure ends the run.
    */
-  readonly operation: "write" | "read" | "batch" | "lock" | "hand-over";
+  readonly operation: "write" | "read" | "batch" | "lock" | "hand-over" | "contend";
   readonly keysPerRequest: number;
   /** The share of writes that go to one common key. */
   readonly conflictShare: number;
@@ -37,7 +40,7 @@ export type Load = {
    * measured.
    */
   readonly writersEach?: number | undefined;
-  /** Before a hand-over, the lock is held for this time and up to a quarter more. */
+  /** How long a lock is held. Before a `hand-over`, it is held for up to a quarter more. */
   readonly holdMs?: number | undefined;
   /** The option of Epoxy's `lock`. etcd's locks are always ordered. */
   readonly ordered?: boolean | undefined;

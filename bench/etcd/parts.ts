@@ -19,6 +19,7 @@ import type { Settings } from "./settings.ts";
 import {
   acrossRegions,
   beforeLoss,
+  contended,
   countedBatches,
   onDisks,
   onMachine,
@@ -172,6 +173,23 @@ export async function measureLocks(sitting: Sitting, isWarm: boolean): Promise<v
     for (const workload of workloadsOf(turn.candidate))
       sitting.record(await runAcross(sitting, turn, regionsOf.three, workload));
   });
+}
+
+/** @param isWarm whether an earlier part has run on the clusters */
+export async function measureContention(sitting: Sitting, isWarm: boolean): Promise<void> {
+  const candidates = sitting.candidates.filter(({ hasLockQueue }) => hasLockQueue);
+  for (const candidate of candidates) {
+    await candidate.takeTurn(0, async () => {
+      await warmUp(sitting, "contention", candidate, [
+        ...(isWarm ? [] : [onMachine.writes64]),
+        contended,
+      ]);
+      await candidate.useRelay();
+    });
+  }
+  await takeTurns({ ...sitting, candidates }, "contention", regionsOf.three, async (turn) =>
+    sitting.record(await runAcross(sitting, turn, regionsOf.three, contended)),
+  );
 }
 
 /** @param disk the one on which the clusters were started */

@@ -19,7 +19,7 @@ import {
   titleOf,
   valuesOf,
 } from "./figures.ts";
-import { lockSection } from "./lock-report.ts";
+import { contentionSection, lockSection } from "./lock-report.ts";
 import { lossSections } from "./loss-report.ts";
 import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
 import { type CandidateId, candidatesOf, nameOf, type Results, runsOf } from "./results.ts";
@@ -49,6 +49,7 @@ export function reportOf(results: Results): string {
       reads(results, part),
     ]),
     lockSection(results),
+    contentionSection(results),
     ...diskSections(results),
     ...lossSections(results),
     roundTrips(results),

@@ -82,7 +82,7 @@ function onlyOf({ only, parts = "", "warmup-single": single }: Options): Setting
     throw new UsageError(`--only ${only} measures across regions: leave machine out of --parts`);
   if (parts.split(",").includes("loss"))
     throw new UsageError(`--only ${only} loses no region: leave loss out of --parts`);
-  const other = ["locks", "disks"].find((part) => parts.split(",").includes(part));
+  const other = ["locks", "contention", "disks"].find((part) => parts.split(",").includes(part));
   if (other !== undefined)
     throw new UsageError(`--only ${only} has its own workloads: leave ${other} out of --parts`);
   if (single !== undefined)

@@ -3,7 +3,7 @@
  */
 import type { Load } from "./load.ts";
 
-export const parts = ["machine", "three", "locks", "loss", "disks", "five"] as const;
+export const parts = ["machine", "three", "locks", "contention", "loss", "disks", "five"] as const;
 export type Part = (typeof parts)[number];
 export type WarmUpCounts = { readonly writes: number; readonly single: number };
 
@@ -188,6 +188,17 @@ export const withLocks: readonly Workload[] = [cycles, handOvers].flatMap((etcd)
     etcdCounterpart: etcd,
   },
 ]);
+
+/** Both stores have their Go client. Epoxy's servers keep the queue. */
+export const contended = {
+  ...writes,
+  id: "lock-contended",
+  title: "one ordered lock, 10 waiters a region",
+  operation: "contend",
+  holdMs: 10,
+  clients: (n) => 10 * n,
+  warmUp: (counts) => Math.ceil(counts.single / 4),
+} as const satisfies Workload;
 
 /**
  * The warm-up for the loss of a region. Few clients, so that each write has its own instance, as it

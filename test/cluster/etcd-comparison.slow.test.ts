@@ -43,7 +43,7 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   const out = join(folder, "results.json");
   const port = await freeBase();
   const tiny = [
-    "--parts=machine,three,locks,loss,disks",
+    "--parts=machine,three,locks,contention,loss,disks",
     "--pairs=1",
     "--seconds=0.1",
     "--warmup-writes=100",
@@ -73,7 +73,7 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
     const workloads = new Set(
       runs.filter(({ round }) => round === 0).map(({ workload }) => workload),
     );
-    assert.equal(workloads.size, candidate === "etcd" ? 20 : 25);
+    assert.equal(workloads.size, candidate === "etcd" ? 21 : 26);
     assert.equal(
       runs.find(({ round, workload }) => round === "warm-up" && workload === "write-64")?.requests,
       100,

@@ -3,6 +3,7 @@ module epoxy/bench/etcd
 go 1.26.0
 
 require (
+	epoxy.example/epoxy v0.0.0
 	go.etcd.io/etcd/client/v3 v3.6.16
 	go.etcd.io/etcd/server/v3 v3.6.16 // indirect
 	go.uber.org/zap v1.27.0
@@ -71,5 +72,7 @@ require (
 	sigs.k8s.io/json v0.0.0-20211020170558-c049b76a60c6 // indirect
 	sigs.k8s.io/yaml v1.4.0 // indirect
 )
+
+replace epoxy.example/epoxy => ../../../clients/go
 
 tool go.etcd.io/etcd/server/v3

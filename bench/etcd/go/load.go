@@ -91,6 +91,9 @@ func (g *generator) run(l load) (loadResult, error) {
 	if l.Operation == "lock" || l.Operation == "hand-over" {
 		return g.runLocks(l)
 	}
+	if l.Operation == "contend" {
+		return g.runContention(l)
+	}
 	l.ReadKeys = max(1, l.ReadKeys)
 	t := newTally(min(l.Clients, len(l.Endpoints)))
 	operate, err := operationOf(l, t)
@@ -148,11 +151,7 @@ func (g *generator) run(l load) (loadResult, error) {
 		return t.result()
 	}
 	connected.Wait()
-	time.Sleep(durationOf(l.RampSeconds))
-	t.begin()
-	time.Sleep(durationOf(l.Seconds))
-	t.waitForEachEndpoint()
-	t.end()
+	t.measure(l)
 	remaining.Store(0)
 	finished.Wait()
 	return t.result()

@@ -93,6 +93,22 @@ func (t *tally) end() {
 	emit("event", "end")
 }
 
+// abort ends the run with this error.
+func (t *tally) abort(err error) {
+	t.mutex.Lock()
+	defer t.mutex.Unlock()
+	t.fatal = err
+}
+
+// measure returns after the ramp and the measured period of a timed run.
+func (t *tally) measure(l load) {
+	time.Sleep(durationOf(l.RampSeconds))
+	t.begin()
+	time.Sleep(durationOf(l.Seconds))
+	t.waitForEachEndpoint()
+	t.end()
+}
+
 // waitForEachEndpoint extends a short period until it has a latency for each endpoint.
 func (t *tally) waitForEachEndpoint() {
 	for ; ; time.Sleep(time.Millisecond) {

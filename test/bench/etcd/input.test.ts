@@ -23,7 +23,7 @@ test("by default all parts run five times after the full warm-up, and parts alwa
   assert.deepEqual(
     [parts, pairs, warmUp],
     [
-      ["machine", "three", "locks", "loss", "disks", "five"],
+      ["machine", "three", "locks", "contention", "loss", "disks", "five"],
       5,
       { writes: 100_000, single: 20_000 },
     ],
@@ -62,7 +62,7 @@ test("a wrong option is refused by name", () => {
   for (const [options, message] of [
     [
       { parts: "machine,four" },
-      /--parts has no part "four": choose from machine, three, locks, loss, disks, five/,
+      /--parts has no part "four": choose from machine, three, locks, contention, loss, disks, five/,
     ],
     [{ only: "reads", parts: "loss" }, /leave loss out of --parts/],
     [{ only: "tail", parts: "three,disks" }, /leave disks out of --parts/],

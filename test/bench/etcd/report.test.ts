@@ -223,6 +223,18 @@ describe("the report", () => {
     );
   });
 
+  test("has the rate, the hand-over and each region's share of a contended lock", () => {
+    const run = {
+      ...regionRunOf(null, "lock-contended", 0, [100, 100, 100]),
+      part: "contention" as const,
+      requests: 80,
+      seconds: 10,
+      p99Ms: 200,
+      endpoints: [40, 24, 16].map((requests) => ({ requests, p50Ms: 100, p99Ms: 200 })),
+    };
+    assertHasRows(resultsOf([run]), "| Epoxy | 8.0 | 115 | 200 | 50 | 30 | 20 |");
+  });
+
   test("keeps the times of a sync apart, and subtracts the baseline within a round", () => {
     const diskOf = (
       candidate: "epoxy" | "baseline",
