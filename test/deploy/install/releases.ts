@@ -6,8 +6,16 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { root } from "../../../scripts/setup/run.mjs";
 
-/** 0.1.0, a build between it and 0.2.0, 0.2.0, 0.3.0, 0.4.0 and 0.5.0. */
-export const releases = ["45021fa", "c018463", "35da3269", "74b961ca", "cb59a565", "88728a75"];
+/** 0.1.0, a build between it and 0.2.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0 and 0.6.0. */
+export const releases = [
+  "45021fa",
+  "c018463",
+  "35da3269",
+  "74b961ca",
+  "cb59a565",
+  "88728a75",
+  "168659ef",
+];
 
 /** A checkout of the commit with its build. It is kept for the next time. */
 export function builtAt(name: string): string {

@@ -5,8 +5,8 @@ import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { root } from "../../../scripts/setup/run.mjs";
 import { noTelemetry } from "../../../scripts/tools.mjs";
 import { installPythonClient } from "../../clients/toolchains.ts";
 import { deleteAtExit, killAtExit } from "../../support/leftovers.ts";
@@ -77,12 +77,13 @@ export class CallFailed extends Error {
   }
 }
 
-export async function buildDrivers(): Promise<StartDriver> {
+/** @param checkout the one whose drivers and clients are built */
+export async function buildDrivers(checkout: string = root): Promise<StartDriver> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-drivers-"));
   deleteAtExit(folder);
-  const sources = fileURLToPath(new URL("drivers", import.meta.url));
+  const sources = join(checkout, "test", "faults", "clients", "drivers");
   const [python] = await Promise.all([
-    installPythonClient(folder),
+    installPythonClient(folder, [join(checkout, "clients", "python")]),
     promisify(execFile)("go", ["build", "-buildvcs=false", "-o", join(folder, "driver")], {
       cwd: sources,
       env: { ...process.env, ...noTelemetry },

@@ -13,7 +13,7 @@ import type { Ending } from "./driver.ts";
 /** Shorter than a fault of the campaign, and longer than the failover that it measures. */
 const LIFETIME_MS = scaled(15_000);
 const ROTATION_MS = 1_000;
-const ADMIN_TOKEN = "the-token-of-the-campaign-itself";
+export const ADMIN_TOKEN = "the-token-of-the-campaign-itself";
 
 /** For the campaign's own requests. A server without tokens ignores their token. */
 export function adminApi(cluster: TortureCluster, datacenter: number): Api {

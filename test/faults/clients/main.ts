@@ -13,11 +13,14 @@ import { baselineLauncher } from "../../../bench/etcd/programs.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { withoutGo, withoutPython } from "../../clients/toolchains.ts";
+import { builtAt } from "../../deploy/install/releases.ts";
 import { faults } from "./faults.ts";
 import { type FaultName, type Report, runClients } from "./run.ts";
 
 const WRITE_PAUSE_MS_MAX = 6_000;
 const WATCH_PAUSE_MS_MAX = 12_000;
+/** 0.6.0, the last release whose ordered locks are never handed over. */
+const RELEASE = "168659ef";
 
 const values = readOptions(import.meta.url, {
   seed: { type: "string", default: String(Date.now()) },
@@ -50,6 +53,7 @@ try {
       faultMs: Number(values.seconds) * 1_000,
       endpoints: Number(values.endpoints),
       epoxy,
+      released: builtAt(RELEASE),
     },
   );
   process.exitCode = print(report) ? 0 : 1;
@@ -59,7 +63,8 @@ try {
 }
 
 /** @returns whether the run passed */
-function print({ rows, violations, history: { operations, holdings } }: Report): boolean {
+function print({ rows, violations, history, contenders, locks }: Report): boolean {
+  const { operations, holdings, gaveUp } = history;
   const seconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`;
   const failures = [...violations];
   console.log("| Fault | Client | Pause of writes | Pause of the watch | Lock | Fails back |");
@@ -75,9 +80,14 @@ function print({ rows, violations, history: { operations, holdings } }: Report):
     if (watchPauseMs > WATCH_PAUSE_MS_MAX)
       failures.push(`${fault}, ${language}: the watch paused for ${watch}`);
   }
+  console.log("\n| Contender | Acquisitions | Gave up |\n| --- | --: | --: |");
+  for (const { name } of contenders) {
+    const held = holdings.filter(({ holder }) => holder === name);
+    console.log(`| ${name} | ${held.length} | ${gaveUp.filter((each) => each === name).length} |`);
+  }
   const count = (wanted: string) => operations.filter(({ status }) => status === wanted).length;
   console.log(
-    `\n${operations.length} calls (${count("fail")} without effect, ${count("info")} with an unknown outcome), ${holdings.length} acquisitions of locks, ${failures.length} violations`,
+    `\n${operations.length} calls (${count("fail")} without effect, ${count("info")} with an unknown outcome), ${holdings.length} acquisitions of locks, ${locks.handOvers()} hand-overs, ${failures.length} violations`,
   );
   for (const failure of failures) console.log(failure.slice(0, 3_000));
   return failures.length === 0;

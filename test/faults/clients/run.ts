@@ -1,9 +1,10 @@
 /** One run: the three clients work at once, while their first datacenter has fault after fault. */
+import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { createRng } from "../../../sim/random.ts";
+import { createRng, type Rng } from "../../../sim/random.ts";
 import { untilServing } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
-import { scaled, until } from "../../support/wait.ts";
+import { eventually, hangTimeoutMs, scaled, until } from "../../support/wait.ts";
 import { startTortureCluster, type TortureCluster } from "../torture/cluster.ts";
 import { wrongInLogs } from "../torture/logs.ts";
 import { verify } from "../torture/verdict.ts";
@@ -17,15 +18,18 @@ import {
 } from "./driver.ts";
 import { type ClientProxy, faults, heal, startProxy } from "./faults.ts";
 import { adminApi, requireIdentity } from "./identities.ts";
-import { checkHoldings, checkWatch } from "./verdict.ts";
+import { type LockObserver, observeLocks } from "./locks.ts";
+import { checkHoldings, checkOrder, checkWatch } from "./verdict.ts";
 import {
   acquire,
   COUNTER,
+  type Contender,
   createSteps,
   type History,
   REGISTERS,
   record,
   repeat,
+  useLock,
 } from "./workload.ts";
 
 export type FaultName = keyof typeof faults;
@@ -38,6 +42,8 @@ export type Plan = {
   readonly endpoints: number;
   /** The launcher of the servers. Default: this build's. */
   readonly epoxy?: string | undefined;
+  /** A checkout of 0.6.0, whose clients then take the shared locks too. */
+  readonly released?: string;
 };
 export type Row = {
   readonly fault: FaultName;
@@ -52,6 +58,8 @@ export type Report = {
   readonly rows: Row[];
   readonly violations: string[];
   readonly history: History;
+  readonly contenders: readonly Contender[];
+  readonly locks: LockObserver;
 };
 
 type Client = {
@@ -71,13 +79,14 @@ const TICK = "watched/tick";
 export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   const rng = createRng(`clients ${plan.seed}`);
   const start = await buildDrivers();
+  const startReleased = plan.released === undefined ? null : await buildDrivers(plan.released);
   // The servers of another build may not know identities.
   const configured = plan.epoxy === undefined;
   const cluster = await startTortureCluster(3, { learners: 1, epoxy: plan.epoxy, configured });
   t.after(() => cluster.end());
   const token = configured && { tokenFile: await requireIdentity(t, cluster) };
   const others = rng.shuffle([2, 3, 4].slice(0, plan.endpoints - 1)).map((n) => cluster.api(n).url);
-  const history: History = { operations: [], holdings: [] };
+  const history: History = { operations: [], holdings: [], gaveUp: [] };
   const port = await freeBase();
   const clients = await Promise.all(
     languages.map(async (language, i) => {
@@ -95,8 +104,32 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
       return { driver, proxy, lock, pinned, pinnedProxy };
     }),
   );
-  const run: Run = { cluster, clients, history, rows: [], violations: [] };
-  const fail = (error: Error) => void run.violations.push(error.message);
+  const { text: routes } = await adminApi(cluster, 3).request("GET", "/openapi.json");
+  const hasQueue = configured || routes.includes('"acquireLock"');
+  const contenders: Contender[] = [];
+  for (const { driver, pinned, pinnedProxy } of clients) {
+    const { language } = driver;
+    const add = (kind: string, by: Driver, options: Omit<Contender, "name" | "driver">) =>
+      contenders.push({ name: `${language} ${kind}`, driver: by, ...options });
+    const isTypeScript = language === "TypeScript";
+    add("plain", driver, { ordered: false });
+    if (hasQueue || isTypeScript) {
+      add("ordered", driver, { ordered: true });
+      add("impatient", driver, { ordered: true, mayGiveUp: true });
+      add("impatient and pinned", pinned, { ordered: true, mayGiveUp: true });
+    } else
+      await assert.rejects(driver.call({ op: "lock", key: "refused", ordered: true }), {
+        code: "notFound",
+      });
+    // The requests at the other proxy show whether today's client fails back.
+    const old = startReleased?.(t, language, { ...token, endpoints: [pinnedProxy.url, ...others] });
+    if (old) add("0.6.0 plain", old, { ordered: false });
+    if (old && isTypeScript) add("0.6.0 ordered", old, { ordered: true });
+  }
+  const violations: string[] = [];
+  const fail = (error: Error) => void violations.push(error.message);
+  const locks = await observeLocks(t, cluster, fail);
+  const run: Run = { cluster, clients, history, contenders, locks, rows: [], violations };
 
   const stop = new AbortController();
   t.after(() => stop.abort());
@@ -104,6 +137,7 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
     () => adminApi(cluster, 3).put(TICK, `${performance.now()}`),
     ...clients.flatMap(({ driver }) => Object.values(createSteps(history, driver))),
     ...clients.map(({ pinned }) => createSteps(history, pinned).useRegister),
+    ...contenders.map((each) => (rng: Rng) => useLock(history, each, rng)),
   ];
   let running = steps.length;
   for (const [i, step] of steps.entries())
@@ -115,26 +149,33 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
     await Promise.all(
       clients.map(({ pinned }, i) => pauseHolder(run, pinned, clients[(i + 1) % 3].driver)),
     );
+    for (const { name, mayGiveUp } of contenders)
+      await until(`${name} ${mayGiveUp ? "gives up" : "holds a shared lock"}`, () =>
+        mayGiveUp
+          ? history.gaveUp.includes(name)
+          : history.holdings.some(({ holder }) => holder === name),
+      );
+    if (hasQueue) await until("a lock is handed over", () => locks.handOvers() > 0);
   } catch (error) {
     fail(error as Error);
   }
   stop.abort();
   await until("the last calls return", () => running === 0).catch(fail);
+  // The clients still run, so a lease that one has failed to give up would be renewed for ever.
+  await eventually("the shared locks have no holder and no waiter", hangTimeoutMs, async () => {
+    assert.deepEqual(await locks.keys(), []);
+    return true;
+  }).catch(fail);
   for (const { driver } of clients) {
     for (const key of [...REGISTERS, COUNTER])
       if ((await record(history, driver, { op: "get", key })) === null)
         run.violations.push(`${driver.language} could not read ${key} at the end`);
-    if (
-      !history.holdings.some(
-        ({ name, holder }) => name.startsWith("locks/") && holder === driver.language,
-      )
-    )
-      run.violations.push(`${driver.language} never held a shared lock`);
   }
   run.violations.push(
     ...cluster.died.map(({ name, how }) => `${name} crashed (${how})`),
     ...wrongInLogs(cluster),
     ...checkHoldings(history.holdings),
+    ...checkOrder(history.holdings, locks.queuedMs),
     ...verify(history.operations).violations,
   );
   return run;
@@ -198,6 +239,14 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
         ),
     ),
     untilProgress("during the fault"),
+    // Only an ordered call is sure to get a turn.
+    ...run.contenders
+      .filter(({ ordered, mayGiveUp }) => ordered && !mayGiveUp)
+      .map(({ name }) =>
+        until(`${fault}: ${name} gets a lock during the fault`, () =>
+          history.holdings.some(({ holder, calledMs }) => holder === name && calledMs > fromMs),
+        ).catch((error) => run.violations.push(error.message)),
+      ),
     fault.endsWith("responses") && untilWritesArrive("writes meet the fault"),
   ]);
   await heal(cluster, proxies);

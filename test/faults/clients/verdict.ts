@@ -1,5 +1,6 @@
 /** The checks of locks and watches. Each returns the violations. */
 import type { Reply } from "./driver.ts";
+import type { LockObserver } from "./locks.ts";
 import type { Holding } from "./workload.ts";
 
 /** Each holder of a name begins after the previous one has ended, and has a higher token. */
@@ -15,6 +16,27 @@ export function checkHoldings(holdings: readonly Holding[]): string[] {
       if (previous.untilMs > next.fromMs) return `two holders at once: ${both}`;
       return next.token > previous.token ? [] : `the token did not grow: ${both}`;
     });
+}
+
+/**
+ * An ordered call that begins while a lease is in the queue gets the lock after that lease. A waiter
+ * that has lost its lease is judged by its new place.
+ */
+export function checkOrder(
+  holdings: readonly Holding[],
+  queuedMs: LockObserver["queuedMs"],
+): string[] {
+  const ordered = holdings.filter(({ isOrdered }) => isOrdered);
+  if (!ordered.some(({ name, token }) => queuedMs(name, token) !== undefined))
+    return ["no ordered holder was seen in the queue"];
+  return ordered.flatMap((waiter) => {
+    const sinceMs = queuedMs(waiter.name, waiter.token) ?? Number.POSITIVE_INFINITY;
+    const later = ordered.find(
+      ({ name, token, calledMs }) =>
+        name === waiter.name && calledMs > sinceMs && token < waiter.token,
+    );
+    return later ? `a waiter was overtaken: ${JSON.stringify({ sinceMs, waiter, later })}` : [];
+  });
 }
 
 /** Between two gaps, a watch yields every version of a key once, in order. */

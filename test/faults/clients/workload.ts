@@ -2,22 +2,42 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Operation } from "../../../sim/checker/history.ts";
 import type { Rng } from "../../../sim/random.ts";
+import { scaled } from "../../support/wait.ts";
 import { CallFailed, type Driver, type Handle, type Reply, type Request } from "./driver.ts";
 
 export const REGISTERS = ["watched/a", "watched/b", "watched/c"];
 export const COUNTER = "counter";
-const LOCKS = ["locks/a", "locks/b"];
+export const LOCK_PREFIX = "locks/";
+const LOCKS = [`${LOCK_PREFIX}a`, `${LOCK_PREFIX}b`];
 const REST_MS = 200;
+/** About the time that a waiter needs, so that some give up just as they get the lock. */
+const PATIENCE_MS = 1_000;
+/** A waiter that cannot revoke its lease blocks the others for this long. */
+const IMPATIENT_TTL_MS = scaled(5_000);
 
 /** The lock was valid at least from `fromMs` to `untilMs`, on this process's monotonic clock. */
 export type Holding = {
   readonly name: string;
   readonly holder: string;
+  readonly isOrdered: boolean;
   readonly token: number;
+  readonly calledMs: number;
   readonly fromMs: number;
   untilMs: number;
 };
-export type History = { readonly operations: Operation[]; readonly holdings: Holding[] };
+export type History = {
+  readonly operations: Operation[];
+  readonly holdings: Holding[];
+  /** The name of the contender, for each call that gave up. */
+  readonly gaveUp: string[];
+};
+/** A loop that takes the shared locks. */
+export type Contender = {
+  readonly name: string;
+  readonly driver: Driver;
+  readonly ordered: boolean;
+  readonly mayGiveUp?: boolean;
+};
 
 /** Makes a call on a register or the counter, and adds it to the history. */
 export async function record(
@@ -63,12 +83,16 @@ export async function acquire(
   { holdings }: History,
   driver: Driver,
   request: Request & { readonly key: string },
+  holder: string = driver.language,
 ): Promise<Handle> {
+  const calledMs = performance.now();
   const held = await driver.call(request);
   const holding = {
     name: request.key,
-    holder: driver.language,
+    holder,
+    isOrdered: request.ordered === true,
     token: held.token as number,
+    calledMs,
     fromMs: performance.now(),
     untilMs: 0,
   };
@@ -98,15 +122,23 @@ export function createSteps(history: History, driver: Driver) {
     // Deltas differ, so that an add that is applied twice cannot pass for another one.
     count: (rng: Rng) =>
       record(history, driver, { op: "add", key: COUNTER, delta: rng.between(1, 1e9) }),
-    async useLock(rng: Rng) {
-      const held = await acquire(history, driver, { op: "lock", key: rng.pick(LOCKS) });
-      await sleep(rng.between(0, REST_MS));
-      await held.isValid();
-      await held.release().catch((error) => {
-        if (!(error instanceof CallFailed)) throw error;
-      });
-    },
   };
+}
+
+export async function useLock(history: History, contender: Contender, rng: Rng): Promise<void> {
+  const { name, driver, ordered, mayGiveUp } = contender;
+  const patience = mayGiveUp && { waitMs: rng.between(1, PATIENCE_MS), ttlMs: IMPATIENT_TTL_MS };
+  const request = { op: "lock", key: rng.pick(LOCKS), ordered, ...patience };
+  const held = await acquire(history, driver, request, name).catch((error) => {
+    if (!(mayGiveUp && error instanceof CallFailed)) throw error;
+    history.gaveUp.push(name);
+  });
+  if (held === undefined) return;
+  await sleep(rng.between(0, REST_MS));
+  await held.isValid();
+  await held.release().catch((error) => {
+    if (!(error instanceof CallFailed)) throw error;
+  });
 }
 
 export async function repeat(

@@ -20,6 +20,7 @@ type request struct {
 	Op, Read                string
 	Key, Value, Expect      []byte
 	Delta                   int64
+	Ordered                 bool
 	TTLMs, WaitMs, MaxAgeMs *time.Duration
 }
 
@@ -67,8 +68,11 @@ func (r request) options() (opts []epoxy.Option) {
 	if r.TTLMs != nil {
 		opts = append(opts, epoxy.WithTTL(*r.TTLMs*time.Millisecond))
 	}
-	if r.WaitMs != nil {
+	if r.WaitMs != nil && *r.WaitMs == 0 {
 		opts = append(opts, epoxy.WithoutWaiting())
+	}
+	if r.Ordered {
+		opts = append(opts, epoxy.Ordered())
 	}
 	return opts
 }
@@ -95,6 +99,11 @@ func (r request) watch(ctx context.Context) {
 
 func (r request) run(ctx context.Context) (reply, error) {
 	key, value, opts := string(r.Key), string(r.Value), r.options()
+	if r.WaitMs != nil && *r.WaitMs > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, *r.WaitMs*time.Millisecond)
+		defer cancel()
+	}
 	switch r.Op {
 	case "get":
 		entry, err := client.Get(ctx, key, opts...)

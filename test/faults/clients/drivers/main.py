@@ -76,7 +76,7 @@ def run(id, request):
         case "leader":
             return {"value": client.leader(key)}
         case "lock":
-            return hold(id, client.lock(key, **options))
+            return hold(id, client.lock(key, ordered=request.get("ordered", False), **options))
         case "elect":
             return hold(id, client.elect(key, value, **options))
         case "isValid":
