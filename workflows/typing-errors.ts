@@ -2,7 +2,7 @@
  * Finds the mistakes that operators make when they type a change into Temporal's UI. An unknown
  * field is no mistake by itself, because released programs send fields of their own. Pure.
  */
-import { urlRefusal } from "../protocol/parse-member.ts";
+import { parseMemberUrl, urlRefusal } from "../protocol/parse-member.ts";
 import type { ChangeName } from "./messages.ts";
 import type { Desired } from "./state.ts";
 
@@ -64,21 +64,31 @@ export function typingError(
   name: ChangeName,
   argument: unknown,
 ): string | null {
-  for (const part of partsOf(name, argument as Fields)) {
-    const error = misspeltField(part) ?? ignoredRole(after, name, part[0]);
+  const fields = argument as Fields;
+  // The precondition holds, so ignoring it does no harm.
+  if (name === "cancelReconfiguration" && fields["expectedGeneration"] === before.generation)
+    return null;
+  for (const part of partsOf(name, fields)) {
+    const error =
+      misspeltField(part) ?? ignoredRole(after, name, part[0]) ?? invalidUrl(before, part);
     if (error !== null) return error;
   }
-  // A member that was recorded with an invalid URL must not block the changes of the others.
-  for (const field of ["peerUrl", "apiUrl"] as const)
-    for (const { [field]: url } of name === "goOnWith" ? [] : after.wanted)
-      if (!URL.canParse(url) && !before.wanted.some((w) => w[field] === url))
-        return urlRefusal(field);
   return null;
 }
 
-/** Each name of a precondition is easily taken for the other. */
+/** A member that was recorded with an invalid URL must not block any change. */
+function invalidUrl({ wanted }: Desired, [given, known]: Part): string | null {
+  for (const field of ["peerUrl", "apiUrl"] as const) {
+    const url = known.includes(field) ? parseMemberUrl(given[field]) : null;
+    if (url !== null && !URL.canParse(url) && !wanted.some((w) => w[field] === url))
+      return urlRefusal(field);
+  }
+  return null;
+}
+
+/** Each name of a precondition is easily taken for the other. `_id` is a database's own field. */
 function normalized(field: string): string {
-  return field.toLowerCase().replace(/[_-]|^expected/g, "");
+  return field.toLowerCase().replace(/(?!^)[_-]|^expected/g, "");
 }
 
 function misspeltField(part: Part): string | null {

@@ -277,6 +277,28 @@ describe("the actions of Temporal's UI (RECONFIGURE 1c)", () => {
         assert.deepEqual(cluster.voters(), [1, 2, 3, 4]);
       }));
 
+  test("Terminate forgets no request that was accepted without a quorum", (t) =>
+    three(
+      "terminated-reading",
+      async (run) => {
+        const { cluster, handle, update } = run;
+        cluster.down.add(newMember(4).peerUrl);
+        await update("replaceReplica", { id: 3, by: newMember(4) });
+        for (const id of [2, 3]) cluster.down.add(newMember(id).peerUrl);
+        // The periodic read of the cluster now holds up the main loop.
+        await untilNoted(run, /no quorum/);
+        await update("cancelReconfiguration", {});
+        const { generation } = await update("updateReplica", { id: 2, peerUrl: MOVED });
+        await handle.terminate();
+        cluster.down.clear();
+        await startServer(t, run);
+        await untilIdle(run);
+        assert.deepEqual(cluster.voters(), [1, 2, 3]);
+        await assertDropped(run, generation, "update 2 (dc-2)");
+      },
+      { refreshMs: 200 },
+    ));
+
   test("Start Workflow Like This One fails, under another id or with an old input", () =>
     three("copied", async (run) => {
       const { name, cluster, handle } = run;
@@ -424,4 +446,27 @@ describe("typing errors", () => {
       assert.deepEqual(cluster.voters(), [1, 2]);
       assert.equal(cluster.members.members[1].peerUrl, MOVED);
     }));
+
+  test("do not include an inventory's _id, or a cancellation that expects the right generation", () =>
+    three("inventory", async ({ cluster, update }) => {
+      cluster.down.add(newMember(4).peerUrl);
+      const inventory = [1, 2, 3, 4].map((id) => ({ ...newMember(id), _id: `host-${id}` }));
+      const { generation } = await update("setReplicas", { replicas: inventory });
+      const cancel = (expectedGeneration) =>
+        update("cancelReconfiguration", { expectedGeneration });
+      assert.match((await refusal(cancel(generation - 1))).message, /write "generation"/);
+      await cancel(generation);
+    }));
+
+  test("do not include an invalid URL that an earlier release has recorded", () => {
+    const cluster = createFakeCluster([1, 2, 3]);
+    cluster.members = withFields(cluster.members, 3, { apiUrl: "http://10.0.0.3:71100" });
+    cluster.down.add(newMember(4).peerUrl);
+    const keep = async ({ update, settled }: Run) => {
+      await update("replaceReplica", { id: 3, by: newMember(4) });
+      await settled((await update("cancelReconfiguration", {})).generation);
+      assert.deepEqual(cluster.voters(), [1, 2, 3]);
+    };
+    return withCoordinator([1, 2, 3], "recorded-url", {}, keep, cluster);
+  });
 });
