@@ -2,13 +2,15 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { describe, type TestContext, test } from "node:test";
+import { MockActivityEnvironment } from "@temporalio/testing";
+import { createActivities } from "../../../activities/index.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { planDigest, withFields } from "../../../protocol/members.ts";
 import { createTemporal } from "../../../server/temporal/client.ts";
 import * as messages from "../../../workflows/messages.ts";
 import { initialState } from "../../../workflows/state.ts";
 import { until } from "../../support/wait.ts";
-import { createFakeCluster, newMember } from "../support/cluster.ts";
+import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts";
 import { log, type Run, refusal, temporal, withCoordinator } from "../support/coordinator.ts";
 
 const namespace = "default";
@@ -45,10 +47,10 @@ async function startServer(t: TestContext, { name, cluster }: Run) {
 }
 
 /** With the defaults of the UI, which apply all later signals and updates again. */
-function reset(workflowId: string, event) {
+function reset(workflowId: string, event, runId?: string) {
   return temporal.client.workflowService.resetWorkflowExecution({
     namespace,
-    workflowExecution: { workflowId },
+    workflowExecution: { workflowId, runId },
     workflowTaskFinishEventId: event.eventId,
     requestId: randomUUID(),
   });
@@ -149,6 +151,15 @@ describe("a restored coordinator (RECONFIGURE 1b)", () => {
       await untilIdle(run);
       assert.deepEqual([...written], [later.members[3].incarnation]);
     }));
+
+  test("does not pass on its requests again after a hand-over that was cancelled since", async () => {
+    const cluster = createFakeCluster([1, 2, 3]);
+    cluster.members = { ...cluster.members, coordinator: 2, term: 1 };
+    const { handOver } = createActivities({ replica: fakeReplica(cluster, 1), log });
+    const input = { to: 2, wanted: [], pending: [{ name: "goOnWith", argument: {} }] };
+    await new MockActivityEnvironment().run(handOver, input);
+    assert.deepEqual(cluster.forwarded, []);
+  });
 
   test("applies a server's request to today's members", (t) =>
     three("restored-asked", async (run) => {
@@ -261,6 +272,21 @@ describe("the actions of Temporal's UI (RECONFIGURE 1c)", () => {
       const generation = await withWaitingRemoval(run);
       await reset(handle.workflowId, (await handle.fetchHistory()).events.find(isTaskEnd));
       await startServer(t, run);
+      await assertDropped(run, generation, "add dc-4, remove 3 (dc-3)");
+    }));
+
+  test("Reset of an earlier run names the requests of the current one", (t) =>
+    three("reset-earlier", async (run) => {
+      const { cluster, handle } = run;
+      const { runId } = await handle.describe();
+      const event = (await handle.fetchHistory()).events.find(isTaskEnd);
+      await handle.terminate();
+      const server = await startServer(t, run);
+      const generation = await withWaitingRemoval(run);
+      await reset(handle.workflowId, event, runId);
+      // As if the coordinator had moved away and back, this ends the wait for the next check.
+      for (const coordinator of [2, 1])
+        await server.ensureWorkflows({ self: 1, members: { ...cluster.members, coordinator } });
       await assertDropped(run, generation, "add dc-4, remove 3 (dc-3)");
     }));
 
