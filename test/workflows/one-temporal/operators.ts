@@ -2,13 +2,15 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { describe, type TestContext, test } from "node:test";
+import { MockActivityEnvironment } from "@temporalio/testing";
+import { createActivities } from "../../../activities/index.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { planDigest, withFields } from "../../../protocol/members.ts";
 import { createTemporal } from "../../../server/temporal/client.ts";
 import * as messages from "../../../workflows/messages.ts";
 import { initialState } from "../../../workflows/state.ts";
 import { until } from "../../support/wait.ts";
-import { createFakeCluster, newMember } from "../support/cluster.ts";
+import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts";
 import { log, type Run, refusal, temporal, withCoordinator } from "../support/coordinator.ts";
 
 const namespace = "default";
@@ -45,10 +47,10 @@ async function startServer(t: TestContext, { name, cluster }: Run) {
 }
 
 /** With the defaults of the UI, which apply all later signals and updates again. */
-function reset(workflowId: string, event) {
+function reset(workflowId: string, event, runId?: string) {
   return temporal.client.workflowService.resetWorkflowExecution({
     namespace,
-    workflowExecution: { workflowId },
+    workflowExecution: { workflowId, runId },
     workflowTaskFinishEventId: event.eventId,
     requestId: randomUUID(),
   });
@@ -149,6 +151,15 @@ describe("a restored coordinator (RECONFIGURE 1b)", () => {
       await untilIdle(run);
       assert.deepEqual([...written], [later.members[3].incarnation]);
     }));
+
+  test("does not pass on its requests again after a hand-over that was cancelled since", async () => {
+    const cluster = createFakeCluster([1, 2, 3]);
+    cluster.members = { ...cluster.members, coordinator: 2, term: 1 };
+    const { handOver } = createActivities({ replica: fakeReplica(cluster, 1), log });
+    const input = { to: 2, wanted: [], pending: [{ name: "goOnWith", argument: {} }] };
+    await new MockActivityEnvironment().run(handOver, input);
+    assert.deepEqual(cluster.forwarded, []);
+  });
 
   test("applies a server's request to today's members", (t) =>
     three("restored-asked", async (run) => {
@@ -264,6 +275,21 @@ describe("the actions of Temporal's UI (RECONFIGURE 1c)", () => {
       await assertDropped(run, generation, "add dc-4, remove 3 (dc-3)");
     }));
 
+  test("Reset of an earlier run names the requests of the current one", (t) =>
+    three("reset-earlier", async (run) => {
+      const { cluster, handle } = run;
+      const { runId } = await handle.describe();
+      const event = (await handle.fetchHistory()).events.find(isTaskEnd);
+      await handle.terminate();
+      const server = await startServer(t, run);
+      const generation = await withWaitingRemoval(run);
+      await reset(handle.workflowId, event, runId);
+      // As if the coordinator had moved away and back, this ends the wait for the next check.
+      for (const coordinator of [2, 1])
+        await server.ensureWorkflows({ self: 1, members: { ...cluster.members, coordinator } });
+      await assertDropped(run, generation, "add dc-4, remove 3 (dc-3)");
+    }));
+
   for (const action of ["terminate", "cancel"])
     test(`after ${action}, the next run continues an addition and names a waiting removal`, (t) =>
       three(action, async (run) => {
@@ -276,6 +302,28 @@ describe("the actions of Temporal's UI (RECONFIGURE 1c)", () => {
         await assertDropped(run, generation, "remove 3 (dc-3)");
         assert.deepEqual(cluster.voters(), [1, 2, 3, 4]);
       }));
+
+  test("Terminate forgets no request that was accepted without a quorum", (t) =>
+    three(
+      "terminated-reading",
+      async (run) => {
+        const { cluster, handle, update } = run;
+        cluster.down.add(newMember(4).peerUrl);
+        await update("replaceReplica", { id: 3, by: newMember(4) });
+        for (const id of [2, 3]) cluster.down.add(newMember(id).peerUrl);
+        // The periodic read of the cluster now holds up the main loop.
+        await untilNoted(run, /no quorum/);
+        await update("cancelReconfiguration", {});
+        const { generation } = await update("updateReplica", { id: 2, peerUrl: MOVED });
+        await handle.terminate();
+        cluster.down.clear();
+        await startServer(t, run);
+        await untilIdle(run);
+        assert.deepEqual(cluster.voters(), [1, 2, 3]);
+        await assertDropped(run, generation, "update 2 (dc-2)");
+      },
+      { refreshMs: 200 },
+    ));
 
   test("Start Workflow Like This One fails, under another id or with an old input", () =>
     three("copied", async (run) => {
@@ -424,4 +472,27 @@ describe("typing errors", () => {
       assert.deepEqual(cluster.voters(), [1, 2]);
       assert.equal(cluster.members.members[1].peerUrl, MOVED);
     }));
+
+  test("do not include an inventory's _id, or a cancellation that expects the right generation", () =>
+    three("inventory", async ({ cluster, update }) => {
+      cluster.down.add(newMember(4).peerUrl);
+      const inventory = [1, 2, 3, 4].map((id) => ({ ...newMember(id), _id: `host-${id}` }));
+      const { generation } = await update("setReplicas", { replicas: inventory });
+      const cancel = (expectedGeneration) =>
+        update("cancelReconfiguration", { expectedGeneration });
+      assert.match((await refusal(cancel(generation - 1))).message, /write "generation"/);
+      await cancel(generation);
+    }));
+
+  test("do not include an invalid URL that an earlier release has recorded", () => {
+    const cluster = createFakeCluster([1, 2, 3]);
+    cluster.members = withFields(cluster.members, 3, { apiUrl: "http://10.0.0.3:71100" });
+    cluster.down.add(newMember(4).peerUrl);
+    const keep = async ({ update, settled }: Run) => {
+      await update("replaceReplica", { id: 3, by: newMember(4) });
+      await settled((await update("cancelReconfiguration", {})).generation);
+      assert.deepEqual(cluster.voters(), [1, 2, 3]);
+    };
+    return withCoordinator([1, 2, 3], "recorded-url", {}, keep, cluster);
+  });
 });
