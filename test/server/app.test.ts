@@ -184,6 +184,8 @@ test("the OpenAPI document has every route, and a page", async (t) => {
     "/v1/history",
     "/v1/leases",
     "/v1/leases/{id}",
+    "/v1/leases/{id}/acquire",
+    "/v1/leases/{id}/proof",
     "/v1/leases/{id}/release",
     "/v1/leases/{id}/renew",
     "/v1/leases/{id}/revoke",
