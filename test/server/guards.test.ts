@@ -37,7 +37,10 @@ async function assertRefusals(
     ...overloaded,
     ...change,
     replica: fakeReplica({ time: () => 7_000 }),
-    meter: { count: (_name, labels) => void counted.push(labels?.["status"] ?? ""), observe() {} },
+    meter: {
+      count: (name, labels) => name === "epoxy_http_requests_total" && counted.push(labels.status),
+      observe() {},
+    },
   });
   t.after(() => app.close());
   const request: Faulty = {
