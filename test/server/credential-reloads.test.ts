@@ -61,6 +61,9 @@ async function recordingTemporal(t) {
     seen.add(`${headers[":path"].split("/").at(-1)} ${subject.CN}`);
     stream.on("error", () => undefined).resume();
     const head = { ":status": 200, "content-type": "application/grpc" };
+    // No workflow exists, which is gRPC's status 5.
+    if (headers[":path"].endsWith("/DescribeWorkflowExecution"))
+      return stream.respond({ ...head, "grpc-status": "5" }, { endStream: true });
     stream.respond(head, { waitForTrailers: true });
     stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
     // Keeps the worker's polls from spinning.
@@ -77,7 +80,7 @@ test("a server presents its renewed certificate to Temporal, and a call in fligh
   const { settings, reload } = followTemporal(t, clientFiles("first"), { address });
   const temporal = createTemporal({ settings, self: () => 1, clusterId: () => "c", log });
   t.after(temporal.close);
-  // It makes three calls, one after the other.
+  // It makes several calls, one after the other.
   const inFlight = temporal.ensureWorkflows({ self: 1, members: { coordinator: 2, removed: [3] } });
   assert.deepEqual(await reload(clientFiles("second")), []);
   await Promise.all([inFlight, temporal.workflows.abortLearning({ learnId: "a" })]);

@@ -46,7 +46,8 @@ async function startOnStub(t, isDenied, reports = [], apiKey = undefined) {
   const worker = startWorker({
     settings: { cluster: "denied", address, namespace: "default", apiKey },
     replica: fakeReplica(),
-    log: { ...noLog, warn: ({ error }) => errors.push(error) },
+    // The SDK's native core warns of the stub's empty responses, without the field `error`.
+    log: { ...noLog, warn: ({ error }) => error === undefined || errors.push(error) },
     signal: stop.signal,
     shutdownGraceMs: hangTimeoutMs,
     onTemporal: (isReachable) => reports.push(isReachable),
