@@ -1,31 +1,44 @@
 /**
- * The current keys of each `jwksFile` and `jwksUrl`. URLs are fetched on a schedule, so that no
- * request causes a fetch, and the last good keys outlast an outage of the issuer.
+ * The current keys of each `jwksFile` and `jwksUrl`. URLs are fetched in the background, so that no
+ * request waits for an issuer, and the last good keys outlast its outage.
  */
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
 import { isDeepStrictEqual } from "node:util";
 import type { Advisory, Clock, Logger } from "../../proposals/ports.ts";
+import { createStop, type Stop } from "../../proposals/stop.ts";
 import { JWKS_BYTES_MAX, type KeySet, parseJwks } from "./jwks.ts";
 import { type Live, live } from "./live.ts";
 import type { ApiToken } from "./tokens.ts";
 
 const FETCH_EVERY_MS = 60_000;
+/** Anyone who knows an identity's claims can wake a fetch, so the issuer needs a rate limit. */
+const FETCH_GAP_MS = 5_000;
 const FETCH_TIMEOUT_MS = 10_000;
 
 /** By `jwksFile` or `jwksUrl`. A URL is absent until it has been fetched. */
-export type IssuerKeys = Live<ReadonlyMap<string, KeySet>>;
+export type IssuerKeys = Live<ReadonlyMap<string, KeySet>> & {
+  /** Whether the source is a URL with no keys from after that time. It is then fetched early. */
+  refreshIfOlder(source: string, wallMs: number): boolean;
+};
 
 type Input = {
   readonly tokens: Live<readonly ApiToken[]>;
   readonly jwksFiles: Live<readonly (readonly [string, KeySet])[]>;
-  readonly clock: Pick<Clock, "after" | "sleep">;
+  readonly clock: Pick<Clock, "after" | "sleep" | "wallMs">;
   readonly log: Logger;
   /** Stops the fetches. */
   readonly signal: AbortSignal;
 };
-type Remote = { keys: KeySet | null; problem: string | null };
+type Remote = {
+  keys: KeySet | null;
+  /** When the last successful fetch began. */
+  fetchedAtMs: number;
+  problem: string | null;
+  /** Ends the wait for the next fetch. */
+  wake: Stop;
+};
 
 /** `advisories` has one for each URL whose last fetch failed. */
 export function followIssuerKeys(input: Input): IssuerKeys & { advisories(): Advisory[] } {
@@ -39,11 +52,14 @@ export function followIssuerKeys(input: Input): IssuerKeys & { advisories(): Adv
   };
   const keepFetching = async (url: string, remote: Remote) => {
     while (remotes.get(url) === remote && !signal.aborted) {
+      const fetchedAtMs = clock.wallMs();
+      // Replaced before the fetch, since a token that arrives meanwhile may have a still newer key.
+      remote.wake = createStop();
       try {
         const keys = parseJwks(await download(url, input));
         if (remote.problem !== null || !isDeepStrictEqual(keys, remote.keys))
           log.info({ jwksUrl: url, keys: keys.length }, "the keys of an issuer were fetched");
-        Object.assign(remote, { keys, problem: null });
+        Object.assign(remote, { keys, fetchedAtMs, problem: null });
         publish();
       } catch (error) {
         const problem = reasonOf(error);
@@ -51,15 +67,18 @@ export function followIssuerKeys(input: Input): IssuerKeys & { advisories(): Adv
           log.warn({ jwksUrl: url, error: problem }, describeOutage(url, remote));
         remote.problem = problem;
       }
-      await clock.sleep(FETCH_EVERY_MS, signal);
+      await Promise.all([
+        clock.sleep(FETCH_EVERY_MS, remote.wake.signal),
+        clock.sleep(FETCH_GAP_MS, signal),
+      ]);
     }
   };
   const followUrls = () => {
     const urls = new Set(tokens.now().flatMap(({ jwksUrl }) => jwksUrl ?? []));
-    for (const url of remotes.keys()) if (!urls.has(url)) remotes.delete(url);
+    for (const [url, { wake }] of remotes) if (!urls.has(url) && remotes.delete(url)) wake.abort();
     for (const url of urls) {
       if (remotes.has(url)) continue;
-      const remote = { keys: null, problem: null };
+      const remote = { keys: null, fetchedAtMs: -Infinity, problem: null, wake: createStop() };
       remotes.set(url, remote);
       void keepFetching(url, remote);
     }
@@ -68,6 +87,15 @@ export function followIssuerKeys(input: Input): IssuerKeys & { advisories(): Adv
   tokens.onChange(followUrls);
   jwksFiles.onChange(publish);
   followUrls();
+  signal.addEventListener("abort", () => {
+    for (const { wake } of remotes.values()) wake.abort();
+  });
+  const refreshIfOlder = (source: string, wallMs: number) => {
+    const remote = remotes.get(source);
+    if (remote === undefined || remote.fetchedAtMs >= wallMs) return false;
+    remote.wake.abort();
+    return true;
+  };
   const advisories = () =>
     [...remotes]
       .filter(([, { problem }]) => problem !== null)
@@ -77,7 +105,7 @@ export function followIssuerKeys(input: Input): IssuerKeys & { advisories(): Adv
           message: `${describeOutage(url, remote)}: the server's log says why`,
         }),
       );
-  return { ...current, advisories };
+  return { ...current, advisories, refreshIfOlder };
 }
 
 /** It names only the host, since `/readyz` shows advisories without a token. */

@@ -78,13 +78,28 @@ export function createJwtCheck({ tokens, keys, clock, log }: Input): JwtCheck {
     return { token, kid: header.kid, claims, expiresAtMs, entries };
   };
 
+  /**
+   * The error for a token that no key has verified. Many issuers sign with a key as soon as they
+   * publish it, so the refusal is retryable until the keys are newer than the token.
+   */
+  const refuseUnverified = ({ kid, claims, entries }: Candidate, reason: Reason): EpoxyError => {
+    const issuedByMs = issuedBy(claims, clock.wallMs());
+    const stale = [...new Set(entries.map(keySourceOf))].filter((source) => {
+      const known = state.keys.get(source);
+      if (kid !== undefined && known?.some((key) => key.kid === kid)) return false;
+      return keys.refreshIfOlder(source, issuedByMs) || known === undefined;
+    });
+    if (stale.length === 0) return refuse(reason, claims);
+    const since = stale.every((source) => state.keys.has(source)) ? " since it was issued" : "";
+    return refuse(`the keys of its entry have not been fetched${since}`, claims, "notReady");
+  };
+
   const verify = async (candidate: Candidate, id: string): Promise<TokenPermissions> => {
     const began = state;
     const { token, claims, expiresAtMs, entries } = candidate;
     const signers = new Map<string, string>();
     let reason: Reason = "no key of its entry has its key id and algorithm";
-    const sources = new Set(entries.map(keySourceOf));
-    for (const source of sources)
+    for (const source of new Set(entries.map(keySourceOf)))
       for (const key of began.keys.get(source) ?? []) {
         if (signers.has(source) || (candidate.kid ?? key.kid) !== key.kid) continue;
         try {
@@ -97,10 +112,7 @@ export function createJwtCheck({ tokens, keys, clock, log }: Input): JwtCheck {
     if (state !== began) return verify(screen(token), id);
     // Issuers may share a name, so an entry counts only if its own keys verified the token.
     const granted = entries.filter((entry) => signers.has(keySourceOf(entry)));
-    if (granted.length === 0)
-      throw [...sources].every((source) => began.keys.has(source))
-        ? refuse(reason, claims)
-        : refuse("the keys of its entry have not been fetched", claims, "notReady");
+    if (granted.length === 0) throw refuseUnverified(candidate, reason);
     // Otherwise the namespace of a retry would depend on which keys its server has at that time.
     if (new Set(granted.map((entry) => entry.idempotencyNamespace)).size > 1)
       throw refuse("its entries differ in their idempotencyNamespace", claims);
@@ -164,6 +176,15 @@ function entriesFor(claims: JWTPayload, identities: readonly Identity[]): Identi
   const audiences = [claims.aud].flat();
   const entries = ofSubject.filter(({ audience }) => audiences.includes(audience));
   return entries.length === 0 ? "no entry of its subject has its audience" : entries;
+}
+
+/**
+ * The latest time at which the token can have been signed, by this clock. It is 0 without a
+ * plausible `iat`, because no fetch would ever make the refusal of such a token final.
+ */
+function issuedBy({ iat }: JWTPayload, nowMs: number): number {
+  const isPlausible = typeof iat === "number" && iat <= nowMs / 1_000 + SKEW_SECONDS;
+  return isPlausible ? (iat + SKEW_SECONDS) * 1_000 : 0;
 }
 
 /** `jose` checks only what it is asked to. */

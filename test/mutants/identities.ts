@@ -1,6 +1,7 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const JWT = "server/access/jwt.ts";
+const KEYS = "server/access/issuer-keys.ts";
 
 /** docs/operating/reference.md, "JWTs": each mutant omits a rule of their verification. */
 export const identities: readonly Mutant[] = [
@@ -62,10 +63,45 @@ export const identities: readonly Mutant[] = [
   ),
   mutant(
     "a failed fetch discards the last good keys",
-    "server/access/issuer-keys.ts",
+    KEYS,
     "remote.problem = problem;",
     "Object.assign(remote, { keys: null, problem }); publish();",
     "server/jwt: outage",
+  ),
+  mutant(
+    "every unknown key id causes a fetch",
+    KEYS,
+    "clock.sleep(FETCH_GAP_MS, signal),",
+    "",
+    "server/jwt: made-up key ids",
+  ),
+  mutant(
+    "an early fetch adds keys, and removes none",
+    KEYS,
+    "{ keys, fetchedAtMs, problem: null }",
+    "{ keys: [...keys, ...(remote.keys ?? [])], fetchedAtMs, problem: null }",
+    "server/jwt: never access",
+  ),
+  mutant(
+    "a failed fetch makes the keys count as fresh",
+    KEYS,
+    "remote.problem = problem;",
+    "Object.assign(remote, { fetchedAtMs, problem });",
+    "server/jwt: stale keys",
+  ),
+  mutant(
+    "the refusal of a removed key never becomes final",
+    KEYS,
+    " || remote.fetchedAtMs >= wallMs",
+    "",
+    "server/jwt: never access",
+  ),
+  mutant(
+    "a token from the future wakes a fetch",
+    JWT,
+    " && iat <= nowMs / 1_000 + SKEW_SECONDS",
+    "",
+    "server/jwt: no fetch can help",
   ),
   mutant(
     "a request goes on after its connection has closed",

@@ -6,7 +6,8 @@ import { globalAgent } from "node:https";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
-import { decodeJwt, SignJWT, UnsecuredJWT } from "jose";
+import { setImmediate } from "node:timers/promises";
+import { decodeJwt, decodeProtectedHeader, SignJWT, UnsecuredJWT } from "jose";
 import { localServerOf } from "../../cli/config-option.ts";
 import { sleepBy } from "../../proposals/timers.ts";
 import { followIssuerKeys } from "../../server/access/issuer-keys.ts";
@@ -19,7 +20,7 @@ import { runCli } from "../cli/api-stub.ts";
 import { assertFields, recordAudit, recordRoutes } from "../support/audit.ts";
 import { configFolder } from "../support/certificates.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
-import { IDENTITY, serveJwks, testIssuer } from "../support/issuer.ts";
+import { IDENTITY, rotatingIssuer, serveJwks, testIssuer } from "../support/issuer.ts";
 import { steadyClock } from "../support/steady-clock.ts";
 import { until } from "../support/steady-cluster.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
@@ -37,7 +38,7 @@ function manualClock() {
   let nowMs = Math.floor(Date.now() / 1_000) * 1_000;
   const timers = new Set();
   const after = (ms, run) => {
-    const timer = { dueMs: nowMs + ms, run };
+    const timer = { ms, dueMs: nowMs + ms, run };
     timers.add(timer);
     return () => timers.delete(timer);
   };
@@ -380,7 +381,7 @@ test("a shutdown does not wait for a watch whose token was being verified", asyn
   await closed;
 });
 
-test("the last good keys outlast an outage, and no request causes a fetch", async (t) => {
+test("the last good keys outlast an outage", async (t) => {
   const served = await serveJwks(t, issuer.jwks);
   const working = served.respond;
   const { app, status, session, clock, logged, keys, reload } = serve(t, [
@@ -435,6 +436,125 @@ test("the last good keys outlast an outage, and no request causes a fetch", asyn
   clock.advance(60_000);
   assert.deepEqual([await status(await issuer.sign()), served.fetches], [200, 10]);
   assert.deepEqual([...keys.now().keys()], ["keys.json"]);
+});
+
+/** A server whose only identity has the `jwksUrl` of a rotating issuer. */
+async function serveRotating(t, isIssuerDown = false) {
+  const rotating = await rotatingIssuer(t);
+  const { served } = rotating;
+  const working = served.respond;
+  const setDown = (isDown) => {
+    served.respond = isDown ? (_, response) => response.writeHead(500).end() : working;
+  };
+  setDown(isIssuerDown);
+  globalAgent.options.ca = served.ca;
+  t.after(() => delete globalAgent.options.ca);
+  const server = serve(t, [rotating.entry()]);
+  const { clock } = server;
+  const isFetching = () => [...clock.timers].some(({ ms }) => ms === 10_000);
+  /** Advances the clock second by second. A fetch, known by its timeout, ends in the same second. */
+  const pass = async (seconds) => {
+    for (let second = 0; second <= seconds; second++) {
+      clock.advance(second === 0 ? 0 : 1_000);
+      await setImmediate();
+      await until("the fetch ends", () => !isFetching());
+    }
+  };
+  await pass(0);
+  const sign = () => rotating.sign({ iat: server.inSeconds(0) });
+  return { ...server, ...rotating, sign, pass, setDown };
+}
+
+test("a token of a new key gets 503, and wakes the fetch that admits it", async (t) => {
+  const { status, session, sign, rotate, pass, served } = await serveRotating(t);
+  const old = await sign();
+  await pass(20);
+  rotate();
+  const token = await sign();
+  const refused = await session(token);
+  assert.deepEqual([refused.statusCode, refused.headers["retry-after"]], [503, "1"]);
+  assert.match(refused.json().error.message, /not been fetched since it was issued/);
+  await pass(0);
+  assert.deepEqual([await status(token), await status(old), served.fetches], [200, 200, 2]);
+  await pass(59);
+  assert.equal(served.fetches, 2);
+});
+
+test("a token of a new key needs no key id, and may be from a clock that lags", async (t) => {
+  const { status, inSeconds, served, pass } = await serveRotating(t);
+  await pass(5);
+  served.respond = (_, response) => response.end(jwksOf(other));
+  const token = await other.sign({ iat: inSeconds(-60) }, { kid: undefined });
+  assert.equal(await status(token), 503);
+  await pass(0);
+  assert.equal(await status(token), 200);
+});
+
+test("made-up key ids cause one fetch in five seconds", async (t) => {
+  const { status, inSeconds, served, pass } = await serveRotating(t);
+  for (let second = 0; second < 30; second++, await pass(1)) {
+    assert.equal(served.fetches, 1 + Math.floor(second / 5));
+    for (const kid of ["a", "b", "c"]) {
+      const token = await other.sign({ iat: inSeconds(0) }, { kid: kid + second });
+      assert.equal(await status(token), 503);
+    }
+  }
+});
+
+test("a token that no fetch can help gets 401, and wakes none", async (t) => {
+  const { status, inSeconds, served, pass, sign } = await serveRotating(t);
+  const { kid } = decodeProtectedHeader(await sign());
+  const iat = inSeconds(0);
+  await pass(10);
+  for (const made of [
+    other.sign({ iat: iat - 60 }),
+    other.sign({ iat: inSeconds(61) }),
+    other.sign({ iat: `${iat}` }),
+    other.sign({ iat: undefined }),
+    other.sign({ iat }, { kid }),
+    other.sign({ iat, sub: "another" }),
+  ])
+    assert.equal(await status(await made), 401, JSON.stringify(decodeJwt(await made)));
+  await pass(10);
+  assert.equal(served.fetches, 1);
+});
+
+test("a fresh token of a removed key gets 503 for a minute, then 401, and never access", async (t) => {
+  const { status, sign, rotate, retire, pass } = await serveRotating(t);
+  await pass(5);
+  const removed = await sign();
+  assert.equal(await status(removed), 200);
+  rotate();
+  retire();
+  assert.equal(await status(await sign()), 503);
+  await pass(0);
+  const statuses = [];
+  for (; statuses.length < 70; await pass(1)) statuses.push(await status(removed));
+  assert.deepEqual(statuses, [...Array(60).fill(503), ...Array(10).fill(401)]);
+});
+
+test("a server with stale keys responds with 503 until it reaches the issuer", async (t) => {
+  const { status, sign, rotate, pass, setDown } = await serveRotating(t);
+  const old = await sign();
+  setDown(true);
+  rotate();
+  const token = await sign();
+  await pass(130);
+  assert.deepEqual([await status(token), await status(old)], [503, 200]);
+  await pass(0);
+  setDown(false);
+  assert.equal(await status(token), 503);
+  await pass(5);
+  assert.equal(await status(token), 200);
+});
+
+test("a failed fetch at startup is repeated after five seconds, for any token", async (t) => {
+  const { status, pass, served } = await serveRotating(t, true);
+  const token = await issuer.sign({ iat: undefined });
+  assert.equal(await status(token), 503);
+  served.respond = (_, response) => response.end(jwksOf(issuer));
+  await pass(5);
+  assert.deepEqual([await status(token), served.fetches], [200, 2]);
 });
 
 test("a wrong entry or key file is refused", (t) => {

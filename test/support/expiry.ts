@@ -33,7 +33,8 @@ export async function identityDeps(entries: readonly object[] = [{}]) {
       ...fields,
     })),
   );
-  const keys = live(new Map([["keys", parseJwks(Buffer.from(JSON.stringify(issuer.jwks)))]]));
+  const keySets = new Map([["keys", parseJwks(Buffer.from(JSON.stringify(issuer.jwks)))]]);
+  const keys = { ...live(keySets), refreshIfOlder: () => false };
   const checkJwt = createJwtCheck({ tokens, keys, clock, log: silentLog });
   const sign = async (forMs: number, claims = {}) => {
     const token = await issuer.sign({ ...acceptedFor(forMs, clock.wallMs()), ...claims });

@@ -60,3 +60,27 @@ export async function serveJwks(t: { after(stop: () => void): void }, jwks: obje
   served.url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/jwks`;
   return served;
 }
+
+/**
+ * An issuer that signs with a key as soon as it publishes it, as Dex does. It goes on publishing
+ * the earlier keys until `retire` is called.
+ */
+export async function rotatingIssuer(t: Parameters<typeof serveJwks>[0]) {
+  const signers = [testIssuer()];
+  const served = await serveJwks(t, {});
+  served.respond = (_request, response) =>
+    response.end(JSON.stringify({ keys: signers.flatMap(({ jwks }) => jwks.keys) }));
+  return {
+    served,
+    entry: (fields: object = {}) => ({
+      scope: "write",
+      ...IDENTITY,
+      jwksUrl: served.url,
+      ...fields,
+    }),
+    rotate: () => void signers.unshift(testIssuer()),
+    retire: (kept = 1) => void signers.splice(kept),
+    sign: (claims: object = {}) =>
+      signers[0].sign({ iat: Math.floor(Date.now() / 1_000), ...claims }),
+  };
+}
