@@ -36,10 +36,11 @@ export async function checkConfig(options: Flags & { readonly json?: boolean }):
   const keySets = new Map(jwksFiles);
   const identities = tokens
     .filter(({ token }) => token === undefined)
-    .map(({ scope, prefix, name, issuer, audience, subject, jwksFile, jwksUrl }) => {
+    .map(({ scope, prefix, name, issuer, audience, subject, subjectPrefix, jwksFile, jwksUrl }) => {
       const keys = keySets.get(jwksFile ?? "")?.length;
       const text = prefix && Buffer.from(prefix, "latin1").toString();
-      return { scope, prefix: text, name, issuer, audience, subject, jwksFile, jwksUrl, keys };
+      const claims = { issuer, audience, subject, subjectPrefix };
+      return { scope, prefix: text, name, ...claims, jwksFile, jwksUrl, keys };
     });
   const shown = {
     ...plain,

@@ -119,7 +119,8 @@ export function createJwtCheck({ tokens, keys, clock, log }: Input): JwtCheck {
     const isValid = () =>
       clock.wallMs() < expiresAtMs &&
       [...signers].every(([source, json]) => keys.now().get(source)?.includes(json));
-    const permissions = Object.assign(granted, { jwt: { expiresAtMs, isValid } });
+    const jwt = { subject: claims.sub as string, expiresAtMs, isValid };
+    const permissions = Object.assign(granted, { jwt });
     if (began.cache.size >= CACHED_MAX) began.cache.delete(began.cache.keys().next().value ?? "");
     began.cache.set(id, permissions);
     return permissions;
@@ -168,14 +169,24 @@ function decode(token: string) {
   }
 }
 
+/**
+ * Only the most specific entries count, since the idempotency namespaces of the others may differ.
+ * The claims alone decide, so a server that lacks some keys never falls back on a wider entry.
+ */
 function entriesFor(claims: JWTPayload, identities: readonly Identity[]): Identity[] | Reason {
   const ofIssuer = identities.filter(({ issuer }) => issuer === claims.iss);
   if (ofIssuer.length === 0) return "no entry has its issuer";
-  const ofSubject = ofIssuer.filter(({ subject }) => subject === claims.sub);
+  const sub = typeof claims.sub === "string" ? claims.sub : "";
+  const ofSubject = ofIssuer.filter(({ subject, subjectPrefix }) =>
+    subjectPrefix === undefined ? subject === sub : sub.startsWith(subjectPrefix),
+  );
   if (ofSubject.length === 0) return "no entry of its issuer has its subject";
   const audiences = [claims.aud].flat();
   const entries = ofSubject.filter(({ audience }) => audiences.includes(audience));
-  return entries.length === 0 ? "no entry of its subject has its audience" : entries;
+  if (entries.length === 0) return "no entry of its subject has its audience";
+  const specificity = ({ subjectPrefix }: Identity) => subjectPrefix?.length ?? Infinity;
+  const highest = Math.max(...entries.map(specificity));
+  return entries.filter((entry) => specificity(entry) === highest);
 }
 
 /**
@@ -187,13 +198,12 @@ function issuedBy({ iat }: JWTPayload, nowMs: number): number {
   return isPlausible ? (iat + SKEW_SECONDS) * 1_000 : 0;
 }
 
-/** `jose` checks only what it is asked to. */
+/** `jose` checks only what it is asked to. It knows no prefixes, so `screen` checks the subject. */
 function optionsFor(entries: readonly Identity[], nowMs: number) {
-  const { issuer, audience, subject } = entries[0] as Identity;
+  const { issuer, audience } = entries[0] as Identity;
   return {
     issuer,
     audience,
-    subject,
     algorithms: ALGORITHMS,
     requiredClaims: ["exp"],
     clockTolerance: SKEW_SECONDS,

@@ -41,7 +41,13 @@ type TokenAttributes = {
   readonly writeBytesPerSecond?: number | undefined;
 };
 type Entry = Permission & TokenAttributes & Partial<Claims>;
-type Claims = { readonly issuer: string; readonly audience: string; readonly subject: string };
+/** An identity has either `subject` or `subjectPrefix`. */
+type Claims = {
+  readonly issuer: string;
+  readonly audience: string;
+  readonly subject?: string;
+  readonly subjectPrefix?: string;
+};
 type KeySource = { readonly jwksFile?: string; readonly jwksUrl?: string };
 /** An entry for the JWTs that have these claims, and are signed with a key of its one source. */
 export type Identity = Entry & Claims & KeySource & { readonly token?: undefined };
@@ -51,6 +57,8 @@ export type ApiToken = (Entry & KeySource & { readonly token: Secret }) | Identi
 export type TokenPermissions = readonly Entry[] & {
   /** Absent for a static token. */
   readonly jwt?: {
+    /** The token's own subject, of which its entries may have only a prefix. */
+    readonly subject: string;
     /** It includes the allowed clock skew. */
     readonly expiresAtMs: number;
     /** False once the token has expired, or the key that signed it has been removed. */
@@ -167,12 +175,15 @@ export function checkScope(permissions: TokenPermissions, scope: Scope): void {
     throw new EpoxyError("forbidden", `this needs a token of scope ${scope}`);
 }
 
-/** Identifies a token to operators without its secret: by its name, subject or first entry. */
+/**
+ * Identifies a token to operators without its secret: by its name, subject or first entry. It uses
+ * only the configuration, which therefore bounds the number of descriptions.
+ */
 export function describeToken([first]: TokenPermissions): string {
   if (first === undefined || first === EVERYTHING[0]) return "no token";
-  const { name, subject, scope, prefix = "" } = first;
+  const { name, subject, subjectPrefix, scope, prefix = "" } = first;
   const keys = prefix === "" ? "" : ` for ${textOf(prefix.slice(0, DESCRIBED_PREFIX_BYTES))}`;
-  return name ?? subject ?? `${scope} token${keys}`;
+  return name ?? subject ?? subjectPrefix ?? `${scope} token${keys}`;
 }
 
 function includes(permission: Permission, scope: Scope): boolean {

@@ -29,7 +29,7 @@ export function sessionView(
     datacenter: members?.members.find(({ id }) => id === self)?.name ?? null,
     format,
     tokenName: permissions[0]?.name,
-    subject: permissions[0]?.subject,
+    subject: permissions.jwt?.subject,
     expiresInMs: permissions.jwt && Math.max(0, Math.floor(permissions.jwt.expiresAtMs - nowMs)),
     permissions: permissions.map(({ scope, prefix = "" }) => ({
       scope,

@@ -182,7 +182,8 @@ function beginEntry(
       const idempotencyKey = headers["idempotency-key"]?.toString();
       const fields = {
         tokenName: permissions?.[0]?.name ?? null,
-        subject: permissions?.[0]?.subject,
+        // The gateway verifies no JWT, and puts the subject that a server reports into each entry.
+        subject: (permissions?.jwt ?? permissions?.[0])?.subject,
         ...client,
         operation: `${operation.method} ${operation.route}`,
         outcome,

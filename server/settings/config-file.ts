@@ -47,6 +47,7 @@ const TokenEntry = Type.Object(
     issuer: Type.Optional(Text),
     audience: Type.Optional(Text),
     subject: Type.Optional(Text),
+    subjectPrefix: Type.Optional(Text),
     jwksFile: Type.Optional(Text),
     jwksUrl: Type.Optional(Text),
     prefix: Type.Optional(Type.String()),

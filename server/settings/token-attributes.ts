@@ -114,7 +114,8 @@ export function changesNamespace(before: readonly ApiToken[], after: readonly Ap
  */
 function credentialOf(entry: ApiToken): string {
   if (entry.token !== undefined) return unwrapped(entry.token.reveal());
-  return ` ${JSON.stringify([entry.issuer, entry.audience, entry.subject, keySourceOf(entry)])}`;
+  const { issuer, audience, subject, subjectPrefix } = entry;
+  return ` ${JSON.stringify([issuer, audience, subject, subjectPrefix, keySourceOf(entry)])}`;
 }
 
 function permissionOf({ scope, prefix }: ApiToken): string {

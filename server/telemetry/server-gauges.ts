@@ -137,7 +137,7 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
     },
     {
       name: "epoxy_token_watchers",
-      help: `Open watch streams of the ${TOKEN_SERIES_MAX} tokens that have the most. A token appears under its name, or else its subject, or else its scope and prefix.`,
+      help: `Open watch streams of the ${TOKEN_SERIES_MAX} tokens that have the most. A token appears under its name, or else its subject or subjectPrefix, or else its scope and prefix.`,
       labels: ["token"],
       read: () => largestOf(state.watchersByToken()),
     },

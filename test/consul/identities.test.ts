@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { assertFields, recordAudit, recordRoutes } from "../support/audit.ts";
 import { identityDeps } from "../support/expiry.ts";
-import { IDENTITY } from "../support/issuer.ts";
+import { IDENTITY, TEAM } from "../support/issuer.ts";
 import { virtualServer } from "../support/virtual-servers.ts";
 import { consulCluster, sleep, virtualGateway } from "./virtual-gateways.ts";
 
@@ -11,7 +11,7 @@ const SHORT_MS = 15_000;
 const LONG_MS = 3_600_000;
 
 async function setUp(t) {
-  const { deps, sign } = await identityDeps([{ prefix: "app/" }, { subject: "gateway" }]);
+  const { deps, sign } = await identityDeps([{ ...TEAM, prefix: "app/" }, { subject: "gateway" }]);
   const tokens = {
     old: await sign(SHORT_MS),
     next: await sign(LONG_MS),

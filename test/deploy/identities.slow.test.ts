@@ -35,6 +35,11 @@ test("a release accepts every region's tokens, and follows its values without a 
   await until("the key has rotated", async () => `${await statuses()}` === "401,200,200,200");
   await upgrade({ identities: identities.slice(1, 2), keySets });
   await until("the entries are gone", async () => `${await statuses()}` === "401,200,401,401");
+  await upgrade({ ...parse(blockWith("&shop").text, { merge: true }), keySets });
+  const putAs = async (account: string) =>
+    put("shop/a", await osaka.sign({ ...cart, sub: `system:serviceaccount:${account}` }));
+  await until("a new service writes", async () => (await putAs("shop:new")) === 200);
+  assert.equal(await putAs("shop-test:new"), 401);
   for (const name of ["admin-token", "write-token"])
     assert.equal(await put("orders/1", etc.read(name)), 200);
 });

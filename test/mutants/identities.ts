@@ -15,9 +15,30 @@ export const identities: readonly Mutant[] = [
   mutant(
     "an entry grants a token for another audience",
     JWT,
-    'entries.length === 0 ? "no entry of its subject has its audience" : entries',
-    'entries.length === 0 ? "no entry of its subject has its audience" : ofSubject',
+    "return entries.filter((entry) => specificity",
+    "return ofSubject.filter((entry) => specificity",
     "server/jwt: only its own keys",
+  ),
+  mutant(
+    "a subjectPrefix matches anywhere in the subject",
+    JWT,
+    "sub.startsWith(subjectPrefix)",
+    "sub.includes(subjectPrefix)",
+    "server/jwt: admits a team",
+  ),
+  mutant(
+    "the permissions of a shorter subjectPrefix are added",
+    JWT,
+    "specificity(entry) === highest",
+    "specificity(entry) <= highest",
+    "server/jwt: the longest subjectPrefix",
+  ),
+  mutant(
+    "a subjectPrefix may end within a name",
+    "server/settings/identities.ts",
+    "/^[^*]*[:/]$/",
+    "/^[^*]*$/",
+    "server/jwt: a wrong entry",
   ),
   mutant(
     "a token has the namespace of whichever entry verifies it first",

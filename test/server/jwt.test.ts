@@ -20,7 +20,14 @@ import { runCli } from "../cli/api-stub.ts";
 import { assertFields, recordAudit, recordRoutes } from "../support/audit.ts";
 import { configFolder } from "../support/certificates.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
-import { IDENTITY, rotatingIssuer, serveJwks, testIssuer } from "../support/issuer.ts";
+import {
+  IDENTITY,
+  rotatingIssuer,
+  SUBJECT_PREFIXES,
+  serveJwks,
+  TEAM,
+  testIssuer,
+} from "../support/issuer.ts";
 import { steadyClock } from "../support/steady-clock.ts";
 import { until } from "../support/steady-cluster.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
@@ -217,6 +224,50 @@ test("an entry grants what only its own keys and claims verify", async (t) => {
   assert.equal(retry, first, "a rotated token has the same namespace");
 });
 
+test("a subjectPrefix admits a team's services, and the audit log names each", async (t) => {
+  const { auditLog, one } = recordAudit();
+  const { app, status, session } = serve(t, [{ ...ENTRY, ...TEAM, name: "shop" }], { auditLog });
+  for (const subject of [IDENTITY.subject, `${TEAM.subjectPrefix}new`]) {
+    const token = await issuer.sign({ sub: subject });
+    assertFields((await session(token)).json(), { tokenName: "shop", subject });
+    await app.inject({ method: "PUT", url: "/v1/kv/a", headers: bearer(token), payload: "1" });
+    assertFields(one(), { outcome: "ok", tokenName: "shop", subject });
+  }
+  for (const made of [
+    issuer.sign({ sub: "system:serviceaccount:shop-test:cart" }),
+    issuer.sign({ sub: `other:${IDENTITY.subject}` }),
+    issuer.sign({ sub: [IDENTITY.subject] }),
+    issuer.sign({ sub: undefined }),
+    issuer.sign({ aud: "vault" }),
+    other.sign(),
+  ])
+    assert.equal(await status(await made), 401, JSON.stringify(decodeJwt(await made)));
+});
+
+test("an exact entry wins, and otherwise only the longest subjectPrefix", async (t) => {
+  const entry = (prefix, fields) => ({ ...ENTRY, subject: undefined, prefix, ...fields });
+  const { session, status } = serve(t, [
+    entry("acme", { subjectPrefix: "repo:acme/", idempotencyNamespace: "acme" }),
+    entry("app", { subjectPrefix: "repo:acme/app:", idempotencyNamespace: "app" }),
+    entry("shared", { subjectPrefix: "repo:acme/app:", scope: "read" }),
+    entry("main", { subject: "repo:acme/app:main" }),
+    entry("", { subject: "repo:acme/app:tag", audience: "epoxy-admin", scope: "admin" }),
+    entry("keyless", { subject: "repo:acme/app:other", jwksFile: "other.json" }),
+  ]);
+  for (const [sub, expected] of [
+    ["repo:acme/blog:main", ["acme"]],
+    ["repo:acme/app:tag", ["app", "shared"]],
+    ["repo:acme/app:main", ["main"]],
+  ]) {
+    const { permissions } = (await session(await issuer.sign({ sub }))).json();
+    assert.deepEqual(
+      permissions?.map(({ prefix }) => prefix),
+      expected,
+    );
+  }
+  assert.equal(await status(await issuer.sign({ sub: "repo:acme/app:other" })), 401);
+});
+
 test("a token whose entries have different namespaces is refused", async (t) => {
   const { status, reload, logged } = serve(t, [
     { ...ENTRY, idempotencyNamespace: "cart" },
@@ -327,6 +378,14 @@ test("a watch ends when its token expires, and the cap counts across rotations",
   assert.doesNotMatch(await short.text(), /event: (cut|gap)/);
   await polled();
   assert.deepEqual(seen.counts, [1, 2, 1]);
+});
+
+test("the services of a subjectPrefix share its cap and its metrics", async (t) => {
+  const { watch, seen } = await serveWatches(t, [{ ...ENTRY, ...TEAM, watchers: 2 }]);
+  const statuses = [];
+  for (const name of ["a", "b", "c"])
+    statuses.push((await watch(await issuer.sign({ sub: TEAM.subjectPrefix + name }))).status);
+  assert.deepEqual([statuses, seen.byToken], [[200, 200, 429], { [TEAM.subjectPrefix]: 2 }]);
 });
 
 test("a rotation of keys ends only the watches of a removed key", async (t) => {
@@ -568,6 +627,14 @@ test("a wrong entry or key file is refused", (t) => {
     [{ audience: undefined, subject: undefined }, /tokens.0 must also have audience and subject/],
     [{ subject: "" }, /tokens.0.subject/],
     [{ subject: "system:serviceaccount:shop:*" }, /exact subject/],
+    [{ subjectPrefix: TEAM.subjectPrefix }, /both subject and subjectPrefix/],
+    [{ ...TEAM, scope: "admin" }, /admin, which needs an exact subject/],
+    [{ ...TEAM, subjectPrefix: "system:serviceaccount:shop" }, /ends in ':' or '\/'/],
+    [{ ...TEAM, subjectPrefix: "repo:acme/*:" }, /without a wildcard/],
+    ...SUBJECT_PREFIXES.ofPlatforms.map((subjectPrefix) => [
+      { ...TEAM, subjectPrefix },
+      /tokens.0 has a subjectPrefix that admits a whole platform/,
+    ]),
     [{ issuer: "https://issuer.test " }, /exact issuer/],
     [{ jwksFile: undefined }, /either jwksFile or jwksUrl/],
     [{ jwksUrl: "https://issuer.test" }, /either jwksFile or jwksUrl/],
@@ -579,6 +646,8 @@ test("a wrong entry or key file is refused", (t) => {
     [{ jwksUri: "a" }, /did you mean jwksUrl/],
   ])
     assert.throws(() => load({ ...ENTRY, ...change }), message);
+  for (const subjectPrefix of SUBJECT_PREFIXES.ofTeams)
+    assert.equal(load({ ...ENTRY, ...TEAM, subjectPrefix }).tokens[0].subjectPrefix, subjectPrefix);
   assert.throws(() => load({ scope: "read" }), /either token, or issuer/);
   for (const [field, a, b] of [
     ["name", "a", "b"],

@@ -14,6 +14,29 @@ export const IDENTITY = {
   audience: "epoxy",
   subject: "system:serviceaccount:shop:cart",
 };
+/** In place of the subject of `IDENTITY`. */
+export const TEAM = { subject: undefined, subjectPrefix: "system:serviceaccount:shop:" };
+/** The server and the chart must agree on these values of `subjectPrefix`. */
+export const SUBJECT_PREFIXES = {
+  ofTeams: [
+    TEAM.subjectPrefix,
+    "repo:acme/",
+    "repo:acme/app:ref:refs/tags/",
+    "spiffe://example.org/ns/shop/",
+    "arn:aws:iam::123456789012:role/",
+  ],
+  ofPlatforms: [
+    "/",
+    "system:",
+    "system:serviceaccount:",
+    "repo:",
+    "project_path:",
+    "spiffe://",
+    "spiffe://example.org/",
+    "spiffe://example.org/ns/",
+    "arn:aws:iam::",
+  ],
+};
 
 /** Each issuer has a key pair of its own. Its tokens are for `IDENTITY` unless told otherwise. */
 export function testIssuer(alg: "ES256" | "RS256" = "ES256") {

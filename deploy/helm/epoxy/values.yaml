@@ -50,7 +50,7 @@ requireClientCertificates: false
 #     prefix: carts/ # optional, as are name, idempotencyNamespace, watchers and writeBytesPerSecond
 #     issuer: https://kubernetes.default.svc.cluster.local
 #     audience: epoxy
-#     subject: system:serviceaccount:shop:cart
+#     subject: system:serviceaccount:shop:cart # or, for a whole namespace, subjectPrefix: "system:serviceaccount:shop:"
 #     keySet: paris # a name in `keySets`. Or give `jwksUrl`, the HTTPS address of the issuer's key set
 identities: []
 # The public keys of issuers, as JSON Web Key Sets by name.

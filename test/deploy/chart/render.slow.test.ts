@@ -8,6 +8,7 @@ import { parse } from "yaml";
 import { unknownVariables } from "../../../server/settings/unknown-variables.ts";
 import { configFolder } from "../../support/certificates.ts";
 import { textOf } from "../../support/doc-blocks.ts";
+import { SUBJECT_PREFIXES, TEAM } from "../../support/issuer.ts";
 import { assertGatewayServes } from "../gateway-process.ts";
 import { blockWith } from "../identities-guide.ts";
 import {
@@ -266,6 +267,17 @@ describe("the chart", { skip: noHelm }, () => {
     });
     const { data } = first(rendered.identities, "ConfigMap");
     assert.match(data["epoxy.json"], /"watchers": 1000000,\s+"writeBytesPerSecond": 2000000\n/);
+  });
+
+  test("an identity may have a team's subjectPrefix", async () => {
+    const { ofTeams } = SUBJECT_PREFIXES;
+    const entry = { ...identity, ...TEAM, keySet: "paris" };
+    const identities = ofTeams.map((subjectPrefix) => ({ ...entry, subjectPrefix }));
+    const { data } = first(await render({ identities, keySets }), "ConfigMap");
+    assert.deepEqual(
+      JSON.parse(data["epoxy.json"]).tokens.map(({ subjectPrefix }) => subjectPrefix),
+      ofTeams,
+    );
   });
 
   test("Helm resolves the YAML anchors in the guide's identities", async (t) => {
@@ -630,6 +642,21 @@ describe("the chart", { skip: noHelm }, () => {
     [
       "an identity with an empty subject",
       withIdentity({ keySet: "paris", subject: "" }),
+      /subject/,
+    ],
+    ...[...SUBJECT_PREFIXES.ofPlatforms, "repo:acme/app", "repo:acme/*:"].map((subjectPrefix) => [
+      `the subjectPrefix ${subjectPrefix}`,
+      withIdentity({ keySet: "paris", ...TEAM, subjectPrefix }),
+      /subjectPrefix/,
+    ]),
+    [
+      "an identity with a subject and a subjectPrefix",
+      withIdentity({ keySet: "paris", subjectPrefix: TEAM.subjectPrefix }),
+      /identities/,
+    ],
+    [
+      "an admin identity with a subjectPrefix",
+      withIdentity({ keySet: "paris", ...TEAM, scope: "admin" }),
       /subject/,
     ],
     ["keys without TLS", withIdentity({ jwksUrl: "http://a.test/jwks" }), /jwksUrl/],
