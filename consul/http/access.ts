@@ -7,8 +7,8 @@ import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import {
   checkPermission,
   hasPermission,
+  JWT_CHARACTERS_MAX,
   type Scope,
-  TOKEN_CHARACTERS_MAX,
   type TokenPermissions,
 } from "../../server/access/tokens.ts";
 import type { Changes } from "../cluster/changes.ts";
@@ -51,7 +51,7 @@ export function createTokenCache(epoxy: Epoxy, changes: Changes): LookUpToken {
   };
   return async (given) => {
     const token =
-      given !== null && given.length <= TOKEN_CHARACTERS_MAX && /^[\x21-\x7e]+$/.test(given)
+      given !== null && given.length <= JWT_CHARACTERS_MAX && /^[\x21-\x7e]+$/.test(given)
         ? given
         : null;
     for (const [oldest, { ageMs }] of cache) {

@@ -36,7 +36,7 @@ export function parseJwks(bytes: Uint8Array): KeySet {
   const usable = keys.flatMap((key) => normalized(key) ?? []).sort();
   if (usable.length === 0)
     throw new InputError(
-      `it has no public key for signatures: RSA of at least ${RSA_BITS_MIN} bits, P-256, P-384, P-521 or Ed25519`,
+      `it has no public key for signatures: RSA of at least ${RSA_BITS_MIN} bits, P-256, P-384, P-521 or Ed25519, whose "use" is "sig" or absent`,
     );
   return usable;
 }

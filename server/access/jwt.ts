@@ -22,9 +22,9 @@ import type { Live } from "./live.ts";
 import {
   type ApiToken,
   type Identity,
+  JWT_CHARACTERS_MAX,
   type JwtCheck,
   keySourceOf,
-  TOKEN_CHARACTERS_MAX,
   type TokenPermissions,
 } from "./tokens.ts";
 
@@ -160,8 +160,7 @@ function stateOf(tokens: Input["tokens"], keys: IssuerKeys) {
 }
 
 function decode(token: string) {
-  if (token.length > TOKEN_CHARACTERS_MAX)
-    return `it has more than ${TOKEN_CHARACTERS_MAX} characters`;
+  if (token.length > JWT_CHARACTERS_MAX) return `it has more than ${JWT_CHARACTERS_MAX} characters`;
   try {
     return { header: decodeProtectedHeader(token), claims: decodeJwt(token) };
   } catch {

@@ -13,6 +13,8 @@ import type { Secret } from "./secret.ts";
 
 export const TOKEN_CHARACTERS_MIN = 16;
 export const TOKEN_CHARACTERS_MAX = 4_096;
+/** An issuer may list a user's groups in each token. This leaves 4 KiB for the other headers. */
+export const JWT_CHARACTERS_MAX = 12_288;
 const DESCRIBED_PREFIX_BYTES = 64;
 
 /** Whether the text has the characters and the minimum length of a token. */

@@ -174,16 +174,21 @@ function apiTokens(
 ): Found<ApiToken> {
   const named = TOKEN_VARIABLES.flatMap(({ name, scope, prefix }) => {
     // The variable keeps its quotes, which a client may send.
-    return secrets.all(name).map(({ value, source }) => ({
+    return secrets.all(name).map(({ value, source }, at) => ({
       scope,
       ...(source === name ? { token: environment[name] as string } : parseTokenLine(value)),
       prefix,
       source,
+      place: `number ${at + 1} in ${source}`,
     }));
   });
   const given = [
     ...named,
-    ...(file.tokens ?? []).map((entry) => ({ ...entry, source: FROM_FILE })),
+    ...(file.tokens ?? []).map((entry, at) => ({
+      ...entry,
+      source: FROM_FILE,
+      place: `tokens.${at} in the config file`,
+    })),
   ];
   const all = given.filter(({ token = "" }) => !lacksToken(token));
   const ignored = new Set(
@@ -196,7 +201,7 @@ function apiTokens(
         `${missingTokenMessage(source)}. No other token remains, so the API would be open`,
       );
     else warnings.push(missingTokenMessage(source));
-  const values = all.map(({ scope, token, prefix = "", source, ...fields }): ApiToken => {
+  const values = all.map(({ scope, token, prefix = "", source, place, ...fields }): ApiToken => {
     if (scope === "admin" && prefix !== "")
       problems.push(
         "a token of scope admin is for everything: leave its prefix out, or give it the scope read or write",
@@ -219,7 +224,11 @@ function apiTokens(
     return { ...entry, token: new Secret(text) };
   });
   return {
-    values: resolveAttributes(values, { problems, warnings }),
+    values: resolveAttributes(
+      values,
+      all.map(({ place }) => place),
+      { problems, warnings },
+    ),
     source: [...new Set(all.map(({ source }) => source))].join(", ") || undefined,
   };
 }

@@ -15,17 +15,21 @@ const RANGES = {
 
 type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
 
-/** Gives all entries of a token the attributes that any of them has. */
+/**
+ * Gives all entries of a token the attributes that any of them has.
+ * @param places where each entry is configured
+ */
 export function resolveAttributes(
   entries: readonly ApiToken[],
+  places: readonly string[],
   { problems, warnings }: Diagnostics,
 ): ApiToken[] {
   const secrets = new Set(entries.map(credentialOf));
   const collect = (field: "name" | "idempotencyNamespace"): Map<string, string> => {
     const found = new Map<string, string>();
-    for (const entry of entries) {
+    for (const [at, entry] of entries.entries()) {
       const value = entry[field];
-      const what = `the ${field} of a token of scope ${entry.scope}`;
+      const what = `the ${field} of a token of scope ${entry.scope} (${places[at]})`;
       if (value === undefined) continue;
       if (!ATTRIBUTE.test(value))
         problems.push(

@@ -76,7 +76,8 @@ test("the clients, the command and the gateway keep their locks and watches, and
     const index = (await consul("GET", "kv/watched")).headers.get("x-consul-index");
     const blocked = value === "third" ? null : consul("GET", `kv/watched?raw&index=${index}`);
     issuer.rotate();
-    token = await issuer.sign();
+    // It is nearly as long as a JWT may be.
+    token = await issuer.sign({ groups: "x".repeat(8_800) });
     volume.update({ EPOXY_TOKEN_FILE: token });
     if (value === "third") issuer.retire();
     const put = start(["put", "command", value]);

@@ -14,7 +14,7 @@ async function setUp(t) {
   const { deps, sign } = await identityDeps([{ ...TEAM, prefix: "app/" }, { subject: "gateway" }]);
   const tokens = {
     old: await sign(SHORT_MS),
-    next: await sign(LONG_MS),
+    next: await sign(LONG_MS, { groups: "x".repeat(8_800) }),
     expired: await sign(-1_000),
     keyless: await sign(LONG_MS, { sub: "keyless" }),
     ownOld: await sign(SHORT_MS, { sub: "gateway" }),

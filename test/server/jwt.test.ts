@@ -135,7 +135,7 @@ test("each kind of bad token is refused, and the log says why without the token"
     [/its subject$/, issuer.sign({ sub: [IDENTITY.subject] })],
     [/its subject$/, issuer.sign({ sub: "\n\u202e".repeat(500) })],
     [/malformed/, issuer.sign({ nbf: "soon" })],
-    [/4096 characters/, issuer.sign({ more: "x".repeat(4_096) })],
+    [/12288 characters/, issuer.sign({ more: "x".repeat(9_100) })],
     [/nor a JWT/, "a-mistyped-static-token"],
   ]) {
     const token = await made;
@@ -156,6 +156,7 @@ test("each kind of bad token is refused, and the log says why without the token"
     issuer.sign({ exp: inSeconds(-59), nbf: inSeconds(-100) }),
     issuer.sign({ nbf: inSeconds(60), aud: ["vault", "epoxy"] }),
     issuer.sign({}, { kid: undefined }),
+    issuer.sign({ groups: "x".repeat(8_800) }),
     rsa.sign(),
   ])
     assert.equal(await server.status(await good), 200);
@@ -648,6 +649,10 @@ test("a wrong entry or key file is refused", (t) => {
     assert.throws(() => load({ ...ENTRY, ...change }), message);
   for (const subjectPrefix of SUBJECT_PREFIXES.ofTeams)
     assert.equal(load({ ...ENTRY, ...TEAM, subjectPrefix }).tokens[0].subjectPrefix, subjectPrefix);
+  assert.throws(
+    () => load(ENTRY, { ...ENTRY, name: "a b" }),
+    /name of .*tokens\.1\b.* must be 1 to/,
+  );
   assert.throws(() => load({ scope: "read" }), /either token, or issuer/);
   for (const [field, a, b] of [
     ["name", "a", "b"],
@@ -666,6 +671,7 @@ test("a wrong entry or key file is refused", (t) => {
     [[key, issuer.privateKey.export(jwk)], /private or symmetric/],
     [[key, { kty: "oct", k: "c2VjcmV0" }], /private or symmetric/],
     [[small, { ...key, use: "enc" }, { ...key, x: "AA" }, { ...key, alg: "HS256" }], /no public/],
+    [[{ ...key, use: "jwt-svid" }], /whose "use" is "sig"/],
     [[longExponent], /no public/],
     [Array(101).fill(key), /more than 100 keys/],
   ]) {

@@ -112,7 +112,7 @@ test("wrong attributes are refused without quoting a token", () => {
   for (const [expected, ...lines] of [
     [/only name=/, `${A} namespace=a`],
     [/only name=/, `${A} name=a name=b`],
-    [/1 to 63/, `${A} name=`],
+    [/number 2 in EPOXY_\w+_FILE\) must be 1 to 63/, B, `${A} name=`],
     [/is itself a token/, `${A} name=${A}`],
     [/differs between its entries/, `${A} idempotencyNamespace=a`, `${A} idempotencyNamespace=b`],
     [/named a must have the same/, `${A} name=a idempotencyNamespace=a`, `${B} name=a`],
