@@ -29,6 +29,7 @@ async function idleTimeoutOf(
   const reading = withIdleTimeout(runtime, never, {
     isThere: async () => isThere,
     isCutOff: async () => false,
+    isSuspected: () => false,
     heartbeatMs,
   });
   void reading.next().catch((error) => (ended = error));
@@ -80,6 +81,7 @@ test("passes chunks through in order until the stream ends", async () => {
   for await (const [byte] of withIdleTimeout(systemRuntime, pieces(), {
     isThere: async () => false,
     isCutOff: async () => false,
+    isSuspected: () => false,
     heartbeatMs: 3_000,
   }))
     passed.push(byte ?? 0);

@@ -154,7 +154,7 @@ test("multiplexed writes whose JWT expires on the way are resent, and apply once
   assert.ok(responses.has("/v1/joined 200") && responses.has("/v1/joined 401"));
 });
 
-for (const expiryMs of [8_000, 9_000, 10_000])
+for (const expiryMs of [1_000, 2_000, 3_000, 4_000, 5_000, 8_000, 9_000, 10_000, 11_000])
   test(`CLIENT 9b: a JWT that expires ${expiryMs} ms into a partition does not hold a watch there`, async (t) => {
     const { deps, sign } = await identityDeps();
     const partitionAtMs = virtualClock.wallMs() + 5_000;
@@ -165,9 +165,12 @@ for (const expiryMs of [8_000, 9_000, 10_000])
     const watch = client.watch({ gapFirst: true });
     await watch.next();
     token = next;
+    await virtualClock.sleep(partitionAtMs - virtualClock.wallMs() - 200);
+    await Promise.all([watch.next(), client.put("a", "1")]);
     const moved = watch.next();
     await virtualClock.sleep(partitionAtMs - virtualClock.wallMs());
     cluster.isolate(1);
     assert.equal((await moved).value.event, "gap");
-    assert.ok(virtualClock.wallMs() - partitionAtMs <= 13_000);
+    const pauseMs = virtualClock.wallMs() - partitionAtMs;
+    assert.ok(pauseMs <= 12_000, `${pauseMs}`);
   });

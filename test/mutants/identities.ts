@@ -83,6 +83,13 @@ export const identities: readonly Mutant[] = [
     "server/jwt: a watch ends",
   ),
   mutant(
+    "the expiry of its token delays a watch's failover",
+    "epoxy-client/src/watch/idle-timeout.ts",
+    "if (server.isSuspected()) failAfter(waitForCutOff);",
+    "",
+    "client/token-rotation: into a partition",
+  ),
+  mutant(
     "a failed fetch discards the last good keys",
     KEYS,
     "remote.problem = problem;",

@@ -39,6 +39,8 @@ type Server = {
   /** Probes the server on another connection. */
   readonly isThere: () => Promise<boolean>;
   readonly isCutOff: () => Promise<boolean>;
+  /** Whether the watch has had only heartbeats since it called `isCutOff`, which has not said no. */
+  readonly isSuspected: () => boolean;
   /** The advertised heartbeat interval, or NaN. */
   readonly heartbeatMs: number;
 };
@@ -57,12 +59,12 @@ export async function* withIdleTimeout(
         .next()
         .then(resolve, reject)
         .finally(() => arrived.abort());
+      const failAfter = (wait: typeof waitForTimeout | typeof waitForCutOff) =>
+        void wait(runtime, arrived.signal, server).then((error) => error !== null && reject(error));
+      // Otherwise each heartbeat and each reconnection, as at the expiry of a JWT, delays the move.
+      if (server.isSuspected()) failAfter(waitForCutOff);
       void runtime.sleep(drainedAfterMs, [arrived.signal]).then(() => {
-        if (arrived.signal.aborted) return;
-        for (const wait of [waitForTimeout, waitForCutOff])
-          void wait(runtime, arrived.signal, server).then(
-            (error) => error !== null && reject(error),
-          );
+        if (!arrived.signal.aborted) [waitForTimeout, waitForCutOff].forEach(failAfter);
       });
     });
     if (piece.done === true) return;

@@ -156,6 +156,7 @@ async function* follow(
   let lastSeen = null as { readonly url: string; readonly atMs: number } | null;
   let moves = endpoints.moves();
   let hasGap = false;
+  const suspected = new Set<string>();
   // The list after a gap may have gone to another datacenter, which lacked changes from before the
   // gap (spec/CLIENT.md step 9).
   const mustMove = () => hasGap && endpoints.moves() !== moves;
@@ -187,6 +188,7 @@ async function* follow(
         after: position,
         waitMs,
         signal,
+        suspected,
       })) {
         // Many events may arrive in one piece.
         if (signal.aborted) return;
@@ -201,6 +203,7 @@ async function* follow(
     } catch (error) {
       if (signal.aborted) return;
       if (error instanceof CutOff) {
+        suspected.clear();
         lastSeen = { url: endpoints.order("localOnly")[0] as string, atMs: runtime.nowMs() };
         continue;
       }
@@ -266,14 +269,17 @@ type Opening = {
   /** How long to wait for the response headers. */
   readonly waitMs: number;
   readonly signal: AbortSignal;
+  /** The endpoints whose probes are failing, and that have since sent this watch only positions. */
+  readonly suspected: Set<string>;
 };
 
 async function* open(
   transport: Transport,
   url: string,
-  { options, after, waitMs, signal }: Opening,
+  opening: Opening,
   isRetry = false,
 ): AsyncGenerator<StreamEvent | ProgressEvent> {
+  const { options, after, waitMs, signal, suspected } = opening;
   const { prefix, key } = options;
   const flagOf = (name: "previous" | "progress") => (options[name] === true ? "true" : undefined);
   const headers: Record<string, string> = {
@@ -302,7 +308,7 @@ async function* open(
       const response = { ...head, endpoint: url, bytes: await body.bytes() };
       // The token was rotated while the request was in flight.
       if (head.status === 401 && !isRetry && transport.token(url) !== token)
-        return yield* open(transport, url, { options, after, waitMs, signal }, true);
+        return yield* open(transport, url, opening, true);
       throw head.status === 200
         ? new NothingHappened(notEpoxyFailure(response))
         : refusal(response, { effect: "read", newer: newerOf(options) });
@@ -311,11 +317,18 @@ async function* open(
     const events = parseEvents(
       withIdleTimeout(transport.runtime, body, {
         isThere,
-        isCutOff: () => transport.endpoints.isCutOff(url),
+        async isCutOff() {
+          suspected.add(url);
+          const isCutOff = await transport.endpoints.isCutOff(url);
+          if (!isCutOff) suspected.delete(url);
+          return isCutOff;
+        },
+        isSuspected: () => suspected.has(url),
         heartbeatMs: Number(head.headers["epoxy-heartbeat-ms"]),
       }),
     );
     for await (const event of events as AsyncGenerator<StreamEvent | SentProgress>) {
+      if (event.event !== "position") suspected.delete(url);
       if (event.event !== "progress") {
         yield event;
         continue;
