@@ -14,6 +14,7 @@ import {
   textOf,
 } from "../epoxy-client/src/client.ts";
 import { hedgesAnyway } from "../epoxy-client/src/transport/hedging.ts";
+import { waitsForIssuerKeys } from "../epoxy-client/src/transport/transport.ts";
 import { unwrapped } from "../lib/input/unwrapped.ts";
 import { quoteUrl, withoutUser } from "../lib/input/without-user.ts";
 import { unknownVariables } from "../server/settings/unknown-variables.ts";
@@ -94,7 +95,7 @@ export function withClient<Options = Record<string, unknown>>(
     const maxAttempts = Math.max(4, common.endpoints.length * 2);
     // The holder of a lock and its waiters must not wait for a frozen server.
     const hedging = command.name() === "lock" ? { [hedgesAnyway]: true } : {};
-    const client = make({ ...common, maxAttempts, ...hedging });
+    const client = make({ ...common, maxAttempts, ...hedging, ...{ [waitsForIssuerKeys]: true } });
     const isGiven = (url: string) => common.endpoints.includes(url.replace(/(?<!\/)\/+$/, ""));
     const at = (url: string) =>
       make({

@@ -25,7 +25,12 @@ import { createMultiplexer } from "./transport/multiplexer.ts";
 import { createRequestKeys } from "./transport/request-keys.ts";
 import { createThrottle } from "./transport/throttle.ts";
 import { createToken } from "./transport/token.ts";
-import { call, defaultTimeoutMs, type Transport } from "./transport/transport.ts";
+import {
+  call,
+  defaultTimeoutMs,
+  type Transport,
+  waitsForIssuerKeys,
+} from "./transport/transport.ts";
 import { type WriteMethod, writeMethodOf } from "./transport/write-method.ts";
 import { createCaches } from "./watch/cache.ts";
 import { createSnapshot } from "./watch/snapshot.ts";
@@ -245,6 +250,7 @@ function createTransport(
     sentTokens: new Map(),
     timeoutMs: options.timeoutMs ?? defaultTimeoutMs,
     maxAttempts,
+    waitsForIssuerKeys: waitsForIssuerKeys in options,
     hedging: createHedging(canHedge ? hedge : "off", endpoints, runtime.nowMs),
     mayReconnect: endpoints.length === 1 && hedge !== "off",
     readFromLearners: flagOf(options, "readFromLearners"),

@@ -243,7 +243,11 @@ function createRefusals(clock: Input["clock"], log: Logger) {
           "unauthenticated",
           "this token is not known here, or not valid now: the server's log says why",
         )
-      : new EpoxyError(code, `this token cannot be verified now: ${reason}`);
+      : new EpoxyError(
+          code,
+          `this token cannot be verified now: ${reason}`,
+          code === "notReady" ? { reason: "issuerKeys" } : {},
+        );
   };
 }
 

@@ -1,6 +1,6 @@
 /** An issuer rotates its signing key under every kind of client of one real server. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { buildDrivers, languages } from "../faults/clients/driver.ts";
@@ -9,7 +9,6 @@ import { spawnEpoxy } from "../support/epoxy-process.ts";
 import { rotatingIssuer } from "../support/issuer.ts";
 import { freePorts } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
-import { secretVolume } from "../support/secret-volume.ts";
 import { eventually, hangTimeoutMs, scaled, until } from "../support/wait.ts";
 import { withoutGo, withoutPython } from "./toolchains.ts";
 
@@ -21,12 +20,13 @@ test("the clients, the command and the gateway keep their locks and watches, and
   const issuer = await rotatingIssuer(t);
   const files = configFolder(t, { tokens: [issuer.entry()] }, { "ca.crt": issuer.served.ca });
   let token = await issuer.sign();
-  const volume = secretVolume(t, { EPOXY_TOKEN_FILE: token });
+  const tokenFile = join(files.folder, "token");
+  writeFileSync(tokenFile, token);
   const redis = await startRedis();
   t.after(() => redis.stop());
   const [api, peer, temporal, gateway] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
   const url = `http://${api}`;
-  const start = (args: string[], env: object = { ...volume.environment, EPOXY_API: url }) => {
+  const start = (args: string[], env: object = { EPOXY_TOKEN_FILE: tokenFile, EPOXY_API: url }) => {
     const running = spawnEpoxy(args, { env });
     t.after(() => running.stop("SIGKILL"));
     return running;
@@ -53,7 +53,6 @@ test("the clients, the command and the gateway keep their locks and watches, and
   const watchCommand = start(["watch", "--json", "watched"]);
   const clients = await Promise.all(
     languages.map(async (language) => {
-      const tokenFile = volume.environment["EPOXY_TOKEN_FILE"];
       const driver = startDriver(t, language, { endpoints: [url], tokenFile });
       const lock = await driver.call({ op: "lock", key: `locks/${language}` });
       const watch = await driver.call({ op: "watch", key: "watched" });
@@ -78,8 +77,10 @@ test("the clients, the command and the gateway keep their locks and watches, and
     issuer.rotate();
     // It is nearly as long as a JWT may be.
     token = await issuer.sign({ groups: "x".repeat(8_800) });
-    volume.update({ EPOXY_TOKEN_FILE: token });
     if (value === "third") issuer.retire();
+    writeFileSync(`${tokenFile}.new`, token);
+    renameSync(`${tokenFile}.new`, tokenFile);
+    const newWatch = start(["watch", "--json", "late"]);
     const put = start(["put", "command", value]);
     const [renewed, written] = await Promise.all([
       consul("PUT", `session/renew/${session}`),
@@ -92,6 +93,11 @@ test("the clients, the command and the gateway keep their locks and watches, and
     assert.deepEqual([renewed.status, await written.text()], [200, "true"]);
     if (blocked !== null) assert.equal(await (await blocked).text(), value);
     assert.equal(await put.exited, 0, put.output.stderr);
+    await until("a watch that began with the new token opens", async () => {
+      assert.equal(newWatch.child.exitCode, null, newWatch.output.stderr);
+      await consul("PUT", "kv/late", value);
+      return newWatch.output.stdout.includes(value);
+    });
     await until("every watch yields the change", () =>
       clients.every(({ watch }) => watch.events.at(-1)?.value === value),
     );

@@ -533,6 +533,7 @@ test("a token of a new key gets 503, and wakes the fetch that admits it", async 
   const token = await sign();
   const refused = await session(token);
   assert.deepEqual([refused.statusCode, refused.headers["retry-after"]], [503, "1"]);
+  assert.equal(refused.json().error.reason, "issuerKeys");
   assert.match(refused.json().error.message, /not been fetched since it was issued/);
   await pass(0);
   assert.deepEqual([await status(token), await status(old), served.fetches], [200, 200, 2]);

@@ -43,6 +43,7 @@ export type Transport = Ports & {
   readonly timeoutMs: number;
   /** Infinity if only the timeout limits a call. */
   readonly maxAttempts: number;
+  readonly waitsForIssuerKeys: boolean;
   /** By endpoint. */
   readonly multiplexers: ReadonlyMap<string, Multiplexer>;
   readonly cluster: OwnCluster;
@@ -88,6 +89,18 @@ type Attempt = AttemptTarget & {
   readonly key: string | null;
   readonly cancellation: Cancellation | undefined;
 };
+
+/**
+ * A private option, with which `maxAttempts` does not count the refusals of a server that is
+ * fetching the key of the JWT. The commands make few attempts, which would not outlast that fetch.
+ */
+export const waitsForIssuerKeys = Symbol("waitsForIssuerKeys");
+
+/** Whether a failure counts toward the transport's `maxAttempts`. A single attempt always does. */
+export function countsAsAttempt(transport: Transport, { details }: RequestError): boolean {
+  const waits = transport.waitsForIssuerKeys && transport.maxAttempts > 1;
+  return !waits || details["reason"] !== "issuerKeys";
+}
 
 /** @throws NothingHappened, OutcomeUnknown */
 export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
@@ -150,11 +163,11 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
       if (!reasons.has(target.url)) reasons.set(target.url, tooBusy(target.url));
       continue;
     }
-    attempts++;
     const isDecided = "result" in outcome || isVerdict(outcome);
     if (isDecided) unsettled.delete(what.key);
     if ("result" in outcome) return outcome.result;
     if (isDecided) throw outcome;
+    if (what.maxAttempts !== undefined || countsAsAttempt(transport, outcome)) attempts++;
     if (outcome instanceof OutcomeUnknown) unknown ??= outcome;
     onFailure(target.url, outcome);
     // The process was paused until the key's hour had closed. No other request used the key, so it

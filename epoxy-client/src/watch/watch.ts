@@ -13,7 +13,12 @@ import type { BatchEvent, ProgressEvent, WatchEvent } from "../core/types.ts";
 import { onAbort } from "../core/waiting.ts";
 import { otherCluster, otherClusterCode } from "../transport/cluster-id.ts";
 import { isNotEpoxy, notEpoxyFailure, refusal } from "../transport/outcome.ts";
-import { badTimeout, defaultTimeoutMs, type Transport } from "../transport/transport.ts";
+import {
+  badTimeout,
+  countsAsAttempt,
+  defaultTimeoutMs,
+  type Transport,
+} from "../transport/transport.ts";
 import { inBatches } from "./batches.ts";
 import { parseEvents, type StreamEvent } from "./events.ts";
 import { CutOff, IdleTimeout, withIdleTimeout } from "./idle-timeout.ts";
@@ -228,7 +233,9 @@ async function* follow(
         // after the default has passed.
         if (isInvalid && lastSeen === null && runtime.nowMs() - beganMs >= defaultTimeoutMs)
           throw badTimeout(timeoutMs);
-        const isExhausted = failures >= maxAttempts || runtime.nowMs() - beganMs >= timeoutMs;
+        const isExhausted =
+          (failures >= maxAttempts && countsAsAttempt(transport, failure)) ||
+          runtime.nowMs() - beganMs >= timeoutMs;
         const isLost = outageMs > reconnectMs.all && failures >= reconnectAttemptsMin;
         if (lastSeen === null ? isExhausted : isLost) throw failure;
       }
