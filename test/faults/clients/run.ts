@@ -17,7 +17,7 @@ import {
   languages,
 } from "./driver.ts";
 import { type ClientProxy, faults, heal, startProxy } from "./faults.ts";
-import { adminApi, requireIdentity } from "./identities.ts";
+import { adminApi, type Issuer, startIssuer } from "./identities.ts";
 import { type LockObserver, observeLocks } from "./locks.ts";
 import { checkHoldings, checkOrder, checkWatch } from "./verdict.ts";
 import {
@@ -71,7 +71,11 @@ type Client = {
   readonly pinned: Driver;
   readonly pinnedProxy: ClientProxy;
 };
-type Run = Report & { readonly cluster: TortureCluster; readonly clients: readonly Client[] };
+type Run = Report & {
+  readonly cluster: TortureCluster;
+  readonly issuer: Issuer | null;
+  readonly clients: readonly Client[];
+};
 
 /** Written at a healthy datacenter, so that a watch always has something to yield. */
 const TICK = "watched/tick";
@@ -82,9 +86,11 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   const startReleased = plan.released === undefined ? null : await buildDrivers(plan.released);
   // The servers of another build may not know identities.
   const configured = plan.epoxy === undefined;
+  const issuer = configured ? await startIssuer(t) : null;
   const cluster = await startTortureCluster(3, { learners: 1, epoxy: plan.epoxy, configured });
   t.after(() => cluster.end());
-  const token = configured && { tokenFile: await requireIdentity(t, cluster) };
+  await issuer?.require(cluster);
+  const token = issuer && { tokenFile: issuer.tokenFile };
   const others = rng.shuffle([2, 3, 4].slice(0, plan.endpoints - 1)).map((n) => cluster.api(n).url);
   const history: History = { operations: [], holdings: [], gaveUp: [] };
   const port = await freeBase();
@@ -129,7 +135,7 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   const violations: string[] = [];
   const fail = (error: Error) => void violations.push(error.message);
   const locks = await observeLocks(t, cluster, fail);
-  const run: Run = { cluster, clients, history, contenders, locks, rows: [], violations };
+  const run: Run = { cluster, issuer, clients, history, contenders, locks, rows: [], violations };
 
   const stop = new AbortController();
   t.after(() => stop.abort());
@@ -230,6 +236,8 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
   const before = history.operations.length;
   await Promise.all([
     sleep(faultMs),
+    // No server has the new key when the clients fail over.
+    run.issuer?.rotateKey(),
     untilEach(`a write of the pinned client has the status ${failure}`, ({ pinned }) =>
       history.operations
         .slice(before)
