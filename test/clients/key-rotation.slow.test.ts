@@ -115,7 +115,7 @@ test("the clients, the command and the gateway keep their locks and watches, and
       ["gap", ...rotations],
     );
     assert.ok((await lock.isValid()) && lock.events.length === 0, driver.language);
-    await lock.release();
+    await Promise.all([lock.release(), watch.release()]);
   }
   writeFileSync(done, "");
   assert.equal(await lockCommand.exited, 0, lockCommand.output.stderr);
