@@ -98,6 +98,13 @@ export const locks: readonly Mutant[] = [
     by("broken lock again"),
   ),
   mutant(
+    "an entry without a ticket blocks the queue while its lease lives",
+    ACQUIRE,
+    "if (lock.lease === lease) return lock;",
+    "if (lock.lease === lease || call.isLate()) return lock;",
+    by("stays without a ticket"),
+  ),
+  mutant(
     "the route gives a token to a lease from before a restore",
     "server/routes/locks.ts",
     "if (!replica.report().clusterId?.startsWith(lease.slice(0, CLUSTER_DIGITS))) placeLost();",

@@ -15,7 +15,7 @@ import { createStop } from "../../../proposals/stop.ts";
 import { closedHourOf } from "../../../protocol/idempotency.ts";
 import { instanceName } from "../../../protocol/ids.ts";
 import type { Limits } from "../../../protocol/limits.ts";
-import type { Change, Key } from "../../../protocol/types.ts";
+import type { Change, Key, LeaseId } from "../../../protocol/types.ts";
 import { streamName } from "../../changes/search.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { entryToJson, valueToJson } from "../../http/json.ts";
@@ -52,7 +52,11 @@ const ENTRY_BYTES = 250;
  * `text` serializes the event once, for all watchers. It can include the key's previous state, if
  * that is known.
  */
-type WatchEvent = { readonly key: Key; readonly text: (withPrevious: boolean) => Buffer };
+export type WatchEvent = {
+  readonly key: Key;
+  readonly lease: LeaseId | undefined;
+  readonly text: (withPrevious: boolean) => Buffer;
+};
 type WatchedChange = {
   readonly previous: string;
   readonly position: string;
@@ -253,7 +257,7 @@ function toWatched(
       texts.set(hasMore, known);
       return known;
     };
-    return { key, text };
+    return { key, lease: state.lease, text };
   });
   const sizes = values.map(
     ({ key, state, before }) =>
