@@ -12,6 +12,8 @@ import { createWriteLimit, type Write } from "./write-limit.ts";
 
 /** About the size of an idempotency record without its results. */
 const RECORD_BYTES = 256;
+/** The errors that follow a proposal. Only the grant of a lease throws the second one here. */
+const PROPOSED: ReadonlySet<string> = new Set(["outcomeUnknown", "idempotencyKeyReused"]);
 
 export type Usage = {
   /**
@@ -55,9 +57,8 @@ export function createUsage(deps: AppDeps): Usage {
         settle?.(bytes);
         return result;
       } catch (error) {
-        // A write that may still be executed keeps its whole reservation.
-        if (error instanceof EpoxyError && error.code === "outcomeUnknown")
-          count(permissions, ownBytes);
+        // A write that is in the log, or may still get there, keeps its whole reservation.
+        if (error instanceof EpoxyError && PROPOSED.has(error.code)) count(permissions, ownBytes);
         else settle?.(0);
         throw error;
       }

@@ -3,6 +3,7 @@
  * large request never blocks the small ones that follow it.
  */
 import type { ProposeInput } from "../../proposals/api.ts";
+import { fingerprintOf } from "../../proposals/idempotency/fingerprint.ts";
 import { countCommandKeys } from "../../proposals/write/batch.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { RESULT_BYTES } from "../../protocol/results.ts";
@@ -13,8 +14,8 @@ import type { AppDeps } from "./app-deps.ts";
 
 /** More than the largest request with the largest results, so every request fits eventually. */
 const BURST_BYTES = 8 * 1024 * 1024;
-/** A delete stays free if its failed conditions return no more, like that of a lost lock. */
-const FREE_RESULT_BYTES = 1_024;
+/** A delete stays free if its conditions add no more, like those of a lost lock. */
+const FREE_BYTES = 1_024;
 /** Each value may have a megabyte. */
 const READS_AT_ONCE = 32;
 
@@ -51,7 +52,7 @@ export function createWriteLimit(deps: Deps) {
     const isDelete = onlyDeletes(commands);
     const estimate = () => estimateResults(deps, write, isDelete);
     const resultBytes = await estimate();
-    if (isDelete && resultBytes <= FREE_RESULT_BYTES) return null;
+    if (isDelete && resultBytes <= FREE_BYTES) return null;
     const cost = ownBytes + resultBytes + RESULT_BYTES * countCommandKeys(commands);
     if (used() + cost > capacity) {
       // A learner or a cut-off voter must give its own refusal, so that the client moves.
@@ -59,10 +60,14 @@ export function createWriteLimit(deps: Deps) {
       // This replica may lack the first attempt, or the version that a delete expects.
       if (isDelete || idempotencyKey !== null || isFree)
         await replica.awaitAllWrites(timeoutMs / 2);
-      if (isDelete && (await estimate()) <= FREE_RESULT_BYTES) return null;
+      if (isDelete && (await estimate()) <= FREE_BYTES) return null;
       const [record] =
         idempotencyKey === null ? [] : await store.read("idempotency", [idempotencyKey]);
-      if (record != null || (await isFree?.())) return null;
+      // A small request may reuse a key, as the cancellation of a claim does (LEASES 33).
+      const isRetry =
+        record != null &&
+        (ownBytes <= FREE_BYTES || record.fingerprint === fingerprintOf(commands));
+      if (isRetry || (await isFree?.())) return null;
     }
     const missing = used() + cost - capacity;
     if (missing > 0)
@@ -88,7 +93,8 @@ function onlyDeletes(commands: readonly Command[]): boolean {
 
 /**
  * The bytes of the values that the results may have, by the local state. A concurrent write can
- * make any condition fail, so only those of a delete are evaluated.
+ * make any condition fail, so only those of a delete are evaluated. The log keeps their expected
+ * values, so these count too, except for a value that is deleted.
  */
 async function estimateResults(
   { replica, limits }: Deps,
@@ -113,13 +119,21 @@ async function estimateResults(
   };
   commands.forEach(visit);
   let bytes = 0;
+  let expectedBytes = 0;
   for (let at = 0; at < returning.length && bytes < limits.resultsBytesMax; at += READS_AT_ONCE) {
     const sizes = returning.slice(at, at + READS_AT_ONCE).map(async ({ key, expect }) => {
       const state = await replica.read(key, "local", timeoutMs);
-      if (isDelete && expect != null && meets(state, expect)) return 0;
-      return Math.max(state.value?.length ?? 0, written.get(key) ?? 0);
+      const size = state.value?.length ?? 0;
+      if (!isDelete || expect == null) return Math.max(size, written.get(key) ?? 0);
+      const isMet = meets(state, expect);
+      const values = "values" in expect ? expect.values : [];
+      const expected = values.reduce((sum, value) => sum + (value?.length ?? 0), 0);
+      expectedBytes += Math.max(0, expected - (isMet && written.has(key) ? size : 0));
+      return isMet ? 0 : size;
     });
-    for (const size of await Promise.all(sizes)) bytes += size;
+    // A transaction returns only its first failure, however many slots of a semaphore it checks.
+    for (const size of await Promise.all(sizes))
+      bytes = isDelete && commands.length === 1 ? Math.max(bytes, size) : bytes + size;
   }
-  return Math.min(bytes, limits.resultsBytesMax);
+  return Math.min(bytes + expectedBytes, limits.resultsBytesMax);
 }

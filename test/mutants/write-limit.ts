@@ -15,8 +15,8 @@ export const writeLimit: readonly Mutant[] = [
   mutant(
     "the limit ignores results with the request's own values",
     LIMIT,
-    "written.get(key) ?? 0);\n    });",
-    "0);\n    });",
+    "Math.max(size, written.get(key) ?? 0)",
+    "size",
     "server/usage: results are reserved",
   ),
   mutant(
@@ -57,14 +57,14 @@ export const writeLimit: readonly Mutant[] = [
   mutant(
     "a delete that returns a large value is free",
     LIMIT,
-    "if (isDelete && resultBytes <= FREE_RESULT_BYTES)",
+    "if (isDelete && resultBytes <= FREE_BYTES)",
     "if (isDelete)",
     "server/usage: every way to write is refused",
   ),
   mutant(
     "the limit refuses the retry of an applied write",
     LIMIT,
-    "record != null || ",
+    "isRetry || ",
     "",
     "server/usage: a server that lags",
   ),

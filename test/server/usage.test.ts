@@ -183,13 +183,58 @@ test("at its limit, a token renews, releases and deletes", async (t) => {
   assert.equal(await client.deletePrefix("c/"), 1);
 });
 
+test("at its limit, a token releases a semaphore that has many other holders", async (t) => {
+  const { connect, exhaust } = await limited(t);
+  const client = connect(SHOP);
+  let startMs = 0;
+  const hold = (more) =>
+    client.lock("pool", { limit: 8, owner: text(200) }, async () => {
+      if (more > 0) return hold(more - 1);
+      await exhaust();
+      startMs = virtualClock.monotonicMs();
+    });
+  await hold(7);
+  const ms = virtualClock.monotonicMs() - startMs;
+  assert.ok(ms < 2_500, `eight releases took ${ms} ms`);
+});
+
+test("at its limit, a delete may carry no large value but the one that it deletes", async (t) => {
+  const { send, exhaust } = await limited(t);
+  await exhaust();
+  const propose = (command) => send("POST", "/v1/proposals", { commands: [command] });
+  const expectOneOf = [text(1_000_000)];
+  const remove = { kind: "checkAndSet", key: "large", expectOneOf, newValue: null };
+  const check = { kind: "txn", checks: [{ key: "large", expectOneOf }], commands: [] };
+  assertLimited(await propose(check), "a check that deletes nothing");
+  assert.equal((await propose(remove)).json().results[0].ok, true);
+  assertLimited(await propose(remove), "a condition that fails on an absent key");
+});
+
+test("a reused idempotency key does not make another large write free", async (t) => {
+  const { series, send, exhaust } = await limited(t);
+  const headers = { "idempotency-key": "constant" };
+  const put = (value) => send("PUT", "/v1/kv/a", value, headers);
+  const grant = { ttlMs: 60_000, firstWrite: { key: "b", value: text(100_000) } };
+  const first = await put(text(2_000));
+  const reused = await send("POST", "/v1/leases", grant, headers);
+  assert.equal(reused.json().error.code, "idempotencyKeyReused");
+  assert.ok((await series("written_bytes")).shop > 100_000, "the grant is in the log");
+  await exhaust();
+  assertLimited(await put(text(100_000)));
+  assertLimited(await send("POST", "/v1/leases", grant, headers));
+  assert.deepEqual((await put(text(2_000))).json(), first.json());
+  // A client finds the lease of a cancelled claim by this refusal (LEASES 33).
+  const plain = await send("POST", "/v1/leases", { ttlMs: 60_000 }, headers);
+  assert.equal(plain.statusCode, reused.statusCode);
+});
+
 test("at its limit, a server that lags admits a retry and a conditional delete", async (t) => {
   const { cluster, send, exhaust } = await limited(t);
   await exhaust(3);
   cluster.intercept(({ to, request }) =>
     to === 3 && /commit/i.test(request.kind) ? 300 : "deliver",
   );
-  const grant = { ttlMs: 60_000, firstWrite: { key: "b", value: "1" } };
+  const grant = { ttlMs: 60_000, firstWrite: { key: "b", value: text(2_000) } };
   for (const request of [
     ["PUT", "/v1/kv/a", text(100)],
     ["POST", "/v1/leases", grant],
