@@ -2,7 +2,7 @@
  * The current keys of each `jwksFile` and `jwksUrl`. URLs are fetched in the background, so that no
  * request waits for an issuer, and the last good keys outlast its outage.
  */
-import { once } from "node:events";
+import { once, setMaxListeners } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
 import { isDeepStrictEqual } from "node:util";
@@ -43,6 +43,8 @@ type Remote = {
 /** `advisories` has one for each URL whose last fetch failed. */
 export function followIssuerKeys(input: Input): IssuerKeys & { advisories(): Advisory[] } {
   const { tokens, jwksFiles, clock, log, signal } = input;
+  // Each URL's loop listens, and Node warns above ten.
+  setMaxListeners(0, signal);
   const remotes = new Map<string, Remote>();
   const current = live<ReadonlyMap<string, KeySet>>(new Map());
   const publish = () => {

@@ -1,6 +1,7 @@
 /** A release gives an ordered lock to the next waiter in its own log entry (LEASES 23a to 23c). */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { Command, Key, LeaseId } from "../../protocol/types.ts";
+import type { Permission } from "../access/tokens.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { bytesFromJson } from "../http/json.ts";
 import {
@@ -29,7 +30,8 @@ export const FREE_EVERY = 16;
  */
 export function proofsFor(deps: Deps, name: Key, lease: LeaseId, value: Uint8Array): string[] {
   const secrets = deps.peerSecrets.now().map((secret) => secret.reveal());
-  if (secrets.length === 0 && deps.tokens.now().every(({ prefix }) => !prefix)) secrets.push("");
+  const isConfined = ({ scope, prefix }: Permission) => scope === "write" && Boolean(prefix);
+  if (secrets.length === 0 && !deps.tokens.now().some(isConfined)) secrets.push("");
   return secrets.map((secret) =>
     createHmac("sha256", secret)
       .update(`hand-over ${lease} ${name.length} ${name}`, "latin1")

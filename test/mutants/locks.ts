@@ -44,7 +44,7 @@ export const locks: readonly Mutant[] = [
   mutant(
     "a proof needs no secret",
     HAND_OVER,
-    "&& deps.tokens.now().every(({ prefix }) => !prefix)",
+    "&& !deps.tokens.now().some(isConfined)",
     "",
     by("without a peer secret"),
   ),

@@ -87,7 +87,7 @@ export const AcquireResponse = open("AcquireResponse", {
 export const ProofBody = closed("ProofRequest", claim);
 export const ProofResponse = open("ProofResponse", {
   proof: orNull(Type.String(), {
-    description: "null if the server has tokens with a prefix, but no peer secret.",
+    description: "null if the server has `write` tokens with a prefix, but no peer secret.",
   }),
 });
 export const ReleaseQuery = Type.Object({
