@@ -47,7 +47,9 @@ export async function* withInitial(
    * handler back to older values.
    */
   let readVersion = 0;
-  /** A lagging stream may still deliver writes from before a purge, which version 0 does not order. */
+  /**
+   * A lagging stream may still deliver writes from before a purge, which version 0 does not order.
+   */
   let mayBePurged = false;
   const read = (): Promise<State> =>
     client

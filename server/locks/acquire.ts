@@ -33,8 +33,8 @@ export type Acquisition = {
   propose(txn: Command): Promise<CommandResult | undefined>;
   /**
    * Waits until the name is freed or given to this lease after this position, or with `alsoOfQueue`
-   * for any write to the lock's keys. It may also return true without one, and returns false at once
-   * if the wait is over.
+   * for any write to the lock's keys. It may also return true without one, and returns false at
+   * once if the wait is over.
    */
   untilChange(position: string, alsoOfQueue: boolean): Promise<boolean>;
 };

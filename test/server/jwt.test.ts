@@ -512,7 +512,9 @@ async function serveRotating(t, isIssuerDown = false) {
   const server = serve(t, [rotating.entry()]);
   const { clock } = server;
   const isFetching = () => [...clock.timers].some(({ ms }) => ms === 10_000);
-  /** Advances the clock second by second. A fetch, known by its timeout, ends in the same second. */
+  /**
+   * Advances the clock second by second. A fetch, known by its timeout, ends in the same second.
+   */
   const pass = async (seconds) => {
     for (let second = 0; second <= seconds; second++) {
       clock.advance(second === 0 ? 0 : 1_000);

@@ -54,7 +54,9 @@ export async function deletedFolder(t: TestContext) {
   };
 }
 
-/** Turns purging on, and purges keys that were written and deleted once, without waiting for days. */
+/**
+ * Turns purging on, and purges keys that were written and deleted once, without waiting for days.
+ */
 export async function purge(cluster: MemoryCluster, keys: readonly string[]): Promise<void> {
   await cluster
     .replica(1)

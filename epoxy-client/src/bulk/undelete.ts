@@ -62,8 +62,8 @@ export type DeletedPage = {
    */
   readonly purged: number | null;
   /**
-   * When a linearizable search began, by the cluster's clocks. It lets `undeletePage` restore purged
-   * keys.
+   * When a linearizable search began, by the cluster's clocks. It lets `undeletePage` restore
+   * purged keys.
    */
   readonly beganMs: number | null;
 };
@@ -185,7 +185,9 @@ function createOccurrences(bytesMax: number): (id: string) => "first" | "repeate
   };
 }
 
-/** The pages have purged keys only while all earlier ones had them, so that none misses a deletion. */
+/**
+ * The pages have purged keys only while all earlier ones had them, so that none misses a deletion.
+ */
 async function* deletionPages(
   ask: Ask,
   { name, isPrefix, read }: Selection,

@@ -39,7 +39,9 @@ type Server = {
   /** Probes the server on another connection. */
   readonly isThere: () => Promise<boolean>;
   readonly isCutOff: () => Promise<boolean>;
-  /** Whether the watch has had only heartbeats since it called `isCutOff`, which has not said no. */
+  /**
+   * Whether the watch has had only heartbeats since it called `isCutOff`, which has not said no.
+   */
   readonly isSuspected: () => boolean;
   /** The advertised heartbeat interval, or NaN. */
   readonly heartbeatMs: number;

@@ -19,8 +19,8 @@ export function checkHoldings(holdings: readonly Holding[]): string[] {
 }
 
 /**
- * An ordered call that begins while a lease is in the queue gets the lock after that lease. A waiter
- * that has lost its lease is judged by its new place.
+ * An ordered call that begins while a lease is in the queue gets the lock after that lease. A
+ * waiter that has lost its lease is judged by its new place.
  */
 export function checkOrder(
   holdings: readonly Holding[],

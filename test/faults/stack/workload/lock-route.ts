@@ -1,4 +1,6 @@
-/** A caller of `POST /v1/leases/ID/acquire` that acts as the Python and Go clients do (LEASES 24a). */
+/**
+ * A caller of `POST /v1/leases/ID/acquire` that acts as the Python and Go clients do (LEASES 24a).
+ */
 import type { Client, Holding, LeaseHandle } from "../../../../epoxy-client/src/client.ts";
 import { sendAcquire } from "../../../support/lock-route.ts";
 import { transportOf } from "../clients.ts";
