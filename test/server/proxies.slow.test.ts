@@ -12,6 +12,7 @@ import { textOf } from "../support/doc-blocks.ts";
 import { freePorts } from "../support/ports.ts";
 import { noApache, noNginx, startApache, startNginx } from "../support/proxies.ts";
 import { createMemoryCluster, formed } from "../support/steady-cluster.ts";
+import { until } from "../support/wait.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 /** What proxies decode, merge, resolve or refuse where it stands in a path. */
@@ -106,7 +107,10 @@ async function checkHours(base: string, api: number): Promise<void> {
       body: JSON.stringify({ commands: [{ kind: "add", key: "n", delta }] }),
     });
   await add(base, "plain", 1);
-  const reported = Number((await fetch(`${base}/healthz`)).headers.get("epoxy-time"));
+  const time = async () => Number((await fetch(`${base}/healthz`)).headers.get("epoxy-time"));
+  // A new server caches that it does not know the time yet.
+  await until("responses have the time", async () => (await time()) > 0);
+  const reported = await time();
   assert.ok(Math.abs(reported - Date.now() / 1_000) < 60, `${reported}`);
   const key = `${Math.floor(reported / 3_600)}\tof ${base}`;
   assert.equal((await add(base, key, 1)).status, 200);
