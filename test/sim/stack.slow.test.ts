@@ -12,6 +12,10 @@ for (let seed = slowSeed; seed < slowSeed + 4; seed++) {
   });
 }
 
+test("a datacenter joins after a long partition has left many records", async () => {
+  assert.equal((await runStackSeed(114_000_123, () => {})).violation, null);
+});
+
 test("a seed of the whole stack is the same run each time", async () => {
   const first = await runStackSeed(2, () => {});
   const second = await runStackSeed(2, () => {});

@@ -83,7 +83,8 @@ export async function runStackSeed(
   });
   if (isLarge) world.limits.encodedBytesMax /= SCALE;
   // Closed hours add 16 records a second, which is about all that pages of four can transfer.
-  if (expiresChanges) Object.assign(world.limits, PAGES);
+  // The workload also runs during a long partition, and leaves several times as many records.
+  if (expiresChanges || (plan.longPartition && changes > 0)) Object.assign(world.limits, PAGES);
   if (shape.servers > 1 && world.rng.fork("backoff").chance(EAGER_BACKOFF_CHANCE))
     Object.assign(world.limits, EAGER_BACKOFF);
   try {
