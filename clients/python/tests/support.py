@@ -1,5 +1,6 @@
 """A loopback proxy that injects faults before the real server, and other helpers."""
 
+import asyncio
 import http.client
 import json
 import select
@@ -9,6 +10,10 @@ import time
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from epoxy_kv import AsyncClient
 
 WRITE, GRANT, READ, WATCH = "/v1/proposals", "/v1/leases", "/v1/reads", "/v1/watch"
 
@@ -174,3 +179,20 @@ class Proxy(ThreadingHTTPServer):
 def unused_url():
     with socket.create_server(("127.0.0.1", 0)) as listener:
         return f"http://127.0.0.1:{listener.getsockname()[1]}"
+
+
+def cancel_at_each_step(url, call):
+    """Cancels `call(client, steps)` after each number of steps, and checks that no task is left."""
+
+    async def cancel_after(steps):
+        async with AsyncClient([url], timeout=60) as client:
+            task = asyncio.create_task(call(client, steps))
+            for _ in range(steps):
+                await asyncio.sleep(0)
+            if task.cancel():
+                with pytest.raises(asyncio.CancelledError):
+                    await task
+        assert asyncio.all_tasks() == {asyncio.current_task()}
+
+    for steps in range(1, 40):
+        asyncio.run(cancel_after(steps))

@@ -5,7 +5,17 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 
 import pytest
-from support import GRANT, READ, WATCH, WRITE, Reply, fetch, lease_exists, until
+from support import (
+    GRANT,
+    READ,
+    WATCH,
+    WRITE,
+    Reply,
+    cancel_at_each_step,
+    fetch,
+    lease_exists,
+    until,
+)
 
 from epoxy_kv import (
     AsyncClient,
@@ -370,18 +380,7 @@ def test_an_interrupted_acquisition_leaves_no_lock(db, proxy, url, key, ending):
 
 
 def test_a_cancellation_at_any_step_leaves_no_lock(db, url, key):
-    async def cancel_after(steps):
-        async with AsyncClient([url], timeout=60) as client:
-            task = asyncio.create_task(client.lock(f"{key}/{steps}", ttl=LONG))
-            for _ in range(steps):
-                await asyncio.sleep(0)
-            if task.cancel():
-                with pytest.raises(asyncio.CancelledError):
-                    await task
-        assert asyncio.all_tasks() == {asyncio.current_task()}
-
-    for steps in range(1, 40):
-        asyncio.run(cancel_after(steps))
+    cancel_at_each_step(url, lambda client, steps: client.lock(f"{key}/{steps}", ttl=LONG))
     assert list(db.list(key, read="linearizable")) == []
 
 
