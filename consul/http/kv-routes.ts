@@ -72,7 +72,8 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
         allowsStale ? transactStale : transact,
       );
       withQueryHeaders(deps, reply, isStale);
-      if (errors.length > 0) return sendJson(reply.code(409), { Results: null, Errors: errors });
+      const Errors = errors.map(({ OpIndex, message }) => ({ OpIndex, What: message }));
+      if (errors.length > 0) return sendJson(reply.code(409), { Results: null, Errors });
       return sendJson(reply, { Results: pairs.map((KV) => ({ KV })), Errors: null });
     },
   );
@@ -177,8 +178,7 @@ async function put(deps: RouteDeps, reply: FastifyReply): Promise<boolean> {
   request.audit?.note(describeOperations([operation]));
   const [error] = (await execute(deps, reply, [operation])).errors;
   // Patroni creates a new session when it sees "invalid session".
-  if (error !== undefined && /^(invalid|missing) session/.test(error.What))
-    throw new Refusal(500, error.What);
+  if (error?.kind === "badSession") throw new Refusal(500, error.message);
   return error === undefined;
 }
 

@@ -5,7 +5,7 @@
 import { type ConsulValue, encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { keyIndex } from "./indexes.ts";
 import { itemOf, LOCKS, lockOf, SESSIONS, type Stored, sessionOf } from "./records.ts";
-import { applyVerb, type KeyState, type Operation } from "./verbs.ts";
+import { applyVerb, type Failure, type KeyState, type Operation } from "./verbs.ts";
 
 /** Clients ask for a lock-delay of 1 ms to mean none, since 0 selects the default. */
 const NO_DELAY_MS = 1;
@@ -35,7 +35,7 @@ export type Plan = {
   readonly busy?: ReadonlySet<string>;
 };
 export type TransactionPlan = Plan & {
-  readonly errors: readonly { readonly OpIndex: number; readonly What: string }[];
+  readonly errors: readonly (Failure & { readonly OpIndex: number })[];
   /** The state of each operation's key after that operation. Empty if there are errors. */
   readonly results: readonly (KeyState & { readonly operation: Operation })[];
 };
@@ -76,7 +76,7 @@ export function planTransaction(
       after.get(key) as KeyState,
       session === null ? null : sessionOf(view(SESSIONS + session)),
     );
-    if (typeof next === "string") errors.push({ OpIndex, What: next });
+    if ("kind" in next) errors.push({ ...next, OpIndex });
     else {
       after.set(key, next);
       results.push({ ...next, operation });

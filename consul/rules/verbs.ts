@@ -48,6 +48,11 @@ export type KeyState = {
   readonly mustWrite?: boolean;
 };
 
+/** Why an operation is refused. The message is Consul's. */
+export type Failure = { readonly kind: "unmet" | "badSession"; readonly message: string };
+const unmet = (message: string): Failure => ({ kind: "unmet", message });
+const badSession = (message: string): Failure => ({ kind: "badSession", message });
+
 /**
  * @param session the record of the operation's session; null if that has ended
  * @returns the next state, or why Consul refuses the operation
@@ -56,7 +61,7 @@ export function applyVerb(
   operation: Operation,
   state: KeyState,
   session: Session | null,
-): KeyState | string {
+): KeyState | Failure {
   const { verb, value, flags, index, session: id } = operation;
   const { item, lock } = state;
   const key = JSON.stringify(operation.key);
@@ -76,19 +81,19 @@ export function applyVerb(
     case "cas":
       return (index === 0n ? item === null : isIndex)
         ? set()
-        : `failed to set key ${key}, index is stale`;
+        : unmet(`failed to set key ${key}, index is stale`);
     case "delete":
       return withItem(state, null, delay);
     case "delete-cas":
       return item === null || isIndex
         ? withItem(state, null, delay)
-        : `failed to delete key ${key}, index is stale`;
+        : unmet(`failed to delete key ${key}, index is stale`);
     case "lock": {
-      if (delay !== null) return `failed to lock key ${key} due to lock delay`;
-      if (id === null) return "missing session";
-      if (session === null) return `invalid session "${id}"`;
+      if (delay !== null) return unmet(`failed to lock key ${key} due to lock delay`);
+      if (id === null) return badSession("missing session");
+      if (session === null) return badSession(`invalid session "${id}"`);
       if (holder !== null && holder !== id)
-        return `failed to lock key ${key}, lock is already held`;
+        return unmet(`failed to lock key ${key}, lock is already held`);
       const lockIndex = (item?.lockIndex ?? 0) + (holder === null ? 1 : 0);
       const held =
         lock?.session === id
@@ -97,26 +102,26 @@ export function applyVerb(
       return withItem(state, { value, flags, lockIndex, session: id }, held);
     }
     case "unlock":
-      if (id === null) return "missing session";
+      if (id === null) return badSession("missing session");
       if (item === null || holder !== id || session === null)
-        return `failed to unlock key ${key}, lock isn't held, or is held by another session`;
+        return unmet(`failed to unlock key ${key}, lock isn't held, or is held by another session`);
       return withItem(state, { value, flags, lockIndex: item.lockIndex, session: null }, null);
     case "get":
-      return item === null ? `key ${key} doesn't exist` : state;
+      return item === null ? unmet(`key ${key} doesn't exist`) : state;
     case "get-or-empty":
       return state;
     case "check-not-exists":
-      return item === null ? state : `key ${key} exists`;
+      return item === null ? state : unmet(`key ${key} exists`);
     case "check-index":
-      if (item === null) return `failed to check index, key ${key} doesn't exist`;
+      if (item === null) return unmet(`failed to check index, key ${key} doesn't exist`);
       return isIndex
         ? state
-        : `failed index check for key ${key}, current modify index is not ${index}`;
+        : unmet(`failed index check for key ${key}, current modify index is not ${index}`);
     case "check-session":
-      if (item === null) return `failed to check session, key ${key} doesn't exist`;
+      if (item === null) return unmet(`failed to check session, key ${key} doesn't exist`);
       return holder === id && (id === null || session !== null)
         ? state
-        : `failed session check for key ${key}`;
+        : unmet(`failed session check for key ${key}`);
   }
 }
 

@@ -4,13 +4,13 @@
  */
 
 import { isReceivingSnapshot, linkOf, NO_PROGRESS } from "../../protocol/chain.ts";
-import { digestText, parseSummary, snapshotDiffers } from "../../protocol/epoch-end.ts";
+import { digestText, snapshotDiffers } from "../../protocol/epoch-end.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { covers, frontierWithin, minFrontier } from "../../protocol/frontier.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { getInstance, putInstance } from "../../protocol/instance.ts";
 import { ENDED_LEASE, isEnded, isLaterLease } from "../../protocol/leases.ts";
-import type { PeerReplyOf } from "../../protocol/messages.ts";
+import type { PeerReplyOf, StateSummary } from "../../protocol/messages.ts";
 import { boundary, idsOf, inSettled, makeSettled } from "../../protocol/settled.ts";
 import { boundsLog } from "../../protocol/truncation.ts";
 import type {
@@ -252,7 +252,7 @@ async function transferChanges(
   const writes = page.changes.flatMap((change) => change.writes);
   if (page.executed === null || cursor.stage === "records") {
     await storePage(ctx, cursor, writes);
-    const position = parseSummary(page.position)?.position ?? page.position;
+    const { position } = page;
     // Always catch up fully. Large values fill a page of changes sooner than one of records, so
     // with one page at a time the transfer would fall further and further behind.
     const isBehind = page.executed === null;
@@ -269,7 +269,7 @@ async function transferChanges(
   await backfillLog(ctx, { source, transferId }, prefix);
   const stored = await storePage(ctx, cursor, writes);
   await dropEndedLeases(ctx, transferId);
-  const problem = await problemOf(ctx, source, page.position);
+  const problem = await problemOf(ctx, source, page.summary);
   if (problem !== null) return { cursor: "", copied: 0, done: false, problem };
   await completeTransfer(ctx, { transferId, stored, prefix, above, snapshotEpoch: header.epoch });
   return { cursor: "", copied: writes.length, done: true };
@@ -309,12 +309,11 @@ async function refuseOlder(
 async function problemOf(
   ctx: Context,
   source: ReplicaId,
-  position: string,
+  summary: StateSummary | undefined,
 ): Promise<string | null> {
-  const summary = parseSummary(position);
   const count = (outcome: string) =>
     ctx.meter.count("epoxy_digests_compared_total", { with: "source", outcome });
-  if (summary === null) {
+  if (summary === undefined) {
     count("unknown");
     return null;
   }

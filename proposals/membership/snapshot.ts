@@ -4,7 +4,7 @@
  * digest at the final position.
  */
 
-import { digestText, formatSummary } from "../../protocol/epoch-end.ts";
+import { digestText } from "../../protocol/epoch-end.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { Change, InstanceId, Write } from "../../protocol/types.ts";
 import { allOpen, type Context } from "../core/context.ts";
@@ -84,8 +84,9 @@ export async function handleSnapshotChanges(ctx: Context, after: string): Promis
   return {
     kind: "snapshotChangesOk",
     changes,
-    position: formatSummary({ ...summary, digest: digestText(summary.digest) }),
+    position,
     executed,
+    summary: { digest: digestText(summary.digest), records: summary.records },
   };
 }
 

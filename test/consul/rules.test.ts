@@ -55,7 +55,7 @@ for (const [state, verb, given, expected] of [
   test(`${verb} ${Object.values(given)} of a key that is ${state}: ${expected}`, () => {
     const operation = { ...NO_ARGUMENTS, verb, key: "k", value: Buffer.from("new"), ...given };
     const next = applyVerb(operation, states[state], given.session === "ended" ? null : settings);
-    if (expected instanceof RegExp) return assert.match(next, expected);
+    if (expected instanceof RegExp) return assert.match(next.message, expected);
     const value = next.item === null ? "absent" : `${next.item.value} ${next.item.lockIndex}`;
     assert.equal(
       `${value} ${next.index} ${next.lock === null ? "none" : (next.lock.session ?? "delay")}`,

@@ -48,7 +48,8 @@ type Target = {
 // cache.
 const requestAgain = (bytes: Uint8Array) =>
   encodeRequest(1, structuredClone(decodeRequest(1, bytes)));
-const replyAgain = (bytes: Uint8Array) => encodeReply(1, structuredClone(decodeReply(1, bytes)));
+const replyAgain = (bytes: Uint8Array) =>
+  encodeReply(1, structuredClone(decodeReply(1, bytes, [])));
 
 function recordTargets<K extends RecordKind>(kind: K): Target[] {
   const again = (bytes: Uint8Array) =>
@@ -174,7 +175,7 @@ describe("messages with huge lengths take little time and memory", () => {
     test(name, () => {
       const before = process.memoryUsage().rss;
       assert.throws(() => decodeRequest(1, bytes), MalformedError);
-      assert.throws(() => decodeReply(1, bytes), MalformedError);
+      assert.throws(() => decodeReply(1, bytes, []), MalformedError);
       assert.ok(process.memoryUsage().rss - before < 200 * 1024 * 1024);
     });
   }

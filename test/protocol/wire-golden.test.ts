@@ -63,7 +63,7 @@ const replyOf = (name: string, replies: readonly PeerReply[]): Example => ({
   name: `reply ${name}`,
   value: { header: replyHeader, replies },
   encode: () => encodeReply(1, { header: replyHeader, replies }),
-  decode: (bytes) => decodeReply(1, bytes),
+  decode: (bytes) => decodeReply(1, bytes, []),
 });
 const recordsOf = <K extends RecordKind>(kind: K): Example[] =>
   recordExamples[kind].map((value, i) => ({

@@ -64,7 +64,7 @@ describe("encoding round-trips", () => {
   test("replies", () => {
     fc.assert(
       fc.property(anyReplyEnvelope, (envelope) =>
-        assert.deepEqual(decodeReply(1, encodeReply(1, envelope)), envelope),
+        assert.deepEqual(decodeReply(1, encodeReply(1, envelope), []), envelope),
       ),
       { numRuns },
     );
@@ -243,7 +243,7 @@ describe("versions", () => {
   test("an unknown one is refused with those that are known", () => {
     const attempts = [
       () => decodeRequest(2, new Uint8Array()),
-      () => decodeReply(0, new Uint8Array()),
+      () => decodeReply(0, new Uint8Array(), []),
       () => encodeRequest(2, envelopeOf()),
       () => encodeReply(Number.NaN, { header: replyHeader, replies: [] }),
     ];
@@ -261,7 +261,7 @@ describe("versions", () => {
   test("replies round-trip in every supported version", () => {
     for (const version of SUPPORTED_VERSIONS) {
       const envelope = { header: replyHeader, replies: Object.values(replyExamples) };
-      assert.deepEqual(decodeReply(version, encodeReply(version, envelope)), envelope);
+      assert.deepEqual(decodeReply(version, encodeReply(version, envelope), []), envelope);
     }
   });
   test("a record of another format is malformed", () => {

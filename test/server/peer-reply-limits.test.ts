@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { encodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
 import { peerPath } from "../../server/peers/paths.ts";
 import { buildPeerApp } from "../../server/peers/port.ts";
+import { checkLargeReplies } from "../../server/peers/weights.ts";
 import { replyHeader, requestExamples, requestHeader } from "../support/wire-examples.ts";
 import { fakePeerDeps } from "./fake-replica.ts";
 import { pair, two } from "./peer-pair.ts";
@@ -41,6 +42,13 @@ for (const kind of [
     assert.match(body, new RegExp(`at most ${most} ${kind} requests`));
   });
 }
+
+test("the requests that travel as SnapshotChanges share its limit", () => {
+  for (const kind of ["reports", "storeFull", "endDigest", "inspect"]) {
+    const requests = [requestExamples.snapshotChanges, requestExamples[kind]];
+    assert.throws(() => checkLargeReplies(requests), { code: "badRequest" }, kind);
+  }
+});
 
 test("a Recover shares the message of its relayed PreAccept, within the port's limit", async (t) => {
   const { peers, envelopes } = await pair(t);

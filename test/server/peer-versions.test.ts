@@ -46,7 +46,7 @@ for (const version of [1, 2]) {
       payload: Buffer.from(encodeRequest(version, query)),
     });
     assert.equal(response.statusCode, 200);
-    assert.deepEqual(decodeReply(version, response.rawPayload).replies, result.replies);
+    assert.deepEqual(decodeReply(version, response.rawPayload, []).replies, result.replies);
     // A request in an older version learns that there is a newer one.
     assert.equal(response.headers["epoxy-versions"], version < 2 ? "1,2" : undefined);
   });

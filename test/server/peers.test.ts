@@ -603,5 +603,5 @@ test("the port responds in the reply's own version", async (t) => {
     payload,
   });
   assert.equal(response.headers["content-type"], "application/octet-stream");
-  assert.equal(decodeReply(1, response.rawPayload).replies[0]?.kind, "kvValue");
+  assert.equal(decodeReply(1, response.rawPayload, []).replies[0]?.kind, "kvValue");
 });

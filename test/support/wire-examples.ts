@@ -346,11 +346,13 @@ export const requestExamples: {
   snapshotPage: { kind: "snapshotPage", cursor: `v${key}` },
   snapshotChanges: { kind: "snapshotChanges", after: "1790000000000-3" },
   inspect,
+  reports: { kind: "reports" },
+  storeFull: { kind: "storeFull" },
+  endDigest: { kind: "endDigest", epoch },
 };
 
-export const replyExamples: {
-  readonly [K in PeerReply["kind"]]: PeerReply & { readonly kind: K };
-} = {
+/** Replies that can be decoded only with their request are in wire-tunnel.test.ts. */
+export const replyExamples = {
   preAcceptOk: { kind: "preAcceptOk", id: id(1, 1010), deps },
   acceptOk: { kind: "acceptOk", id: id(1, 1010), ballot: ownBallot },
   recoverOk: {

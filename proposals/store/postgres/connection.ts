@@ -5,7 +5,7 @@
 import { Socket } from "node:net";
 import pg from "pg";
 import { lookup } from "../../../lib/dns/lookup.ts";
-import { NO_RESPONSE } from "./errors.ts";
+import { NoResponse } from "./errors.ts";
 import { negotiateTls, type Ssl } from "./tls.ts";
 import type { PostgresAddress } from "./url.ts";
 
@@ -86,7 +86,7 @@ async function open(
     isOpen = false;
     options.onFailure?.(cause);
   };
-  const watchdog = createWatchdog(socket, options, () => fail(new Error(NO_RESPONSE)));
+  const watchdog = createWatchdog(socket, options, () => fail(new NoResponse()));
   const watched = async <T>(work: Promise<T>, bytes: number): Promise<T> => {
     watchdog.begin(bytes);
     try {

@@ -47,8 +47,12 @@ export const REFUSALS = {
 
 /** The text in the error of a Citus data node whose gate has another count than the coordinator. */
 export const NODE_OUT_OF_STEP = "node_out_of_step";
-/** The message of the error for a connection that timed out. */
-export const NO_RESPONSE = "no response within the timeout";
+
+/** A connection has timed out. */
+export class NoResponse extends Error {
+  override readonly name = "NoResponse";
+  override readonly message = "no response within the timeout";
+}
 
 /**
  * The URL of a managed service often names the database `postgres`, which an ordinary role does not
@@ -109,7 +113,6 @@ const KNOWN: readonly (readonly [RegExp, what: string, fix: string])[] = [
     "cancels statements that take long",
     "set statement_timeout = 0 for Epoxy's user",
   ],
-  [new RegExp(NO_RESPONSE), "does not respond", WAITING],
   [
     /^ENOENT .*open|^(EACCES|EISDIR) .*(open|read)|^ERR_OSSL/,
     "has a TLS file in its URL or in a PGSSL… variable that cannot be read",
@@ -144,6 +147,7 @@ const CAUSE_CHARACTERS_MAX = 200;
 /** @param error null: the connection ended without an error */
 export function explain(error: unknown): Explanation {
   if (error instanceof Refusal) return error.explanation;
+  if (error instanceof NoResponse) return { what: "does not respond", fix: WAITING };
   // If a host name has several addresses, there is one error for each.
   const [first = error] = error instanceof AggregateError ? error.errors : [];
   const message = first instanceof Error ? first.message : "";
@@ -156,10 +160,7 @@ export function explain(error: unknown): Explanation {
     KNOWN.find(([pattern]) => pattern.test(`${code} ${message}`)) ??
     (isRefusal ? REFUSED : UNREACHABLE);
   return {
-    what:
-      message === "" || message === NO_RESPONSE
-        ? what
-        : `${what} (${message.slice(0, CAUSE_CHARACTERS_MAX)})`,
+    what: message === "" ? what : `${what} (${message.slice(0, CAUSE_CHARACTERS_MAX)})`,
     fix,
   };
 }

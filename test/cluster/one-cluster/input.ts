@@ -225,7 +225,7 @@ describe("bad input", () => {
         body: encodeRequest(1, { header, requests }),
       },
     );
-    return decodeReply(1, new Uint8Array(await response.arrayBuffer()));
+    return decodeReply(1, new Uint8Array(await response.arrayBuffer()), []);
   }
 
   test("no bad input was proposed, and no process was restarted", async () => {

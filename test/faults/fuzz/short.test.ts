@@ -95,7 +95,7 @@ describe(`forged and fuzzed messages: SEED=${seed}`, () => {
         [200, 400, 403, 413, 503].includes(response.statusCode),
         `SEED=${seed}: ${response.statusCode} ${response.body} to ${hex}`,
       );
-      if (response.statusCode === 200) decodeReply(1, response.rawPayload);
+      if (response.statusCode === 200) decodeReply(1, response.rawPayload, []);
       else assert.match(response.body, /"code":"\w+"/);
       const broken = receiver().fatal.filter((error) => !(error instanceof Contradiction));
       assert.deepEqual(broken, [], `SEED=${seed}: ${hex}`);

@@ -56,7 +56,7 @@ export async function peerTargets(t: Ending): Promise<Target[]> {
     // A large reply is not decoded, since that would add to the cost.
     const replies =
       statusCode === 200 && rawPayload.length < 2 ** 16
-        ? decodeReply(LATEST_VERSION, rawPayload).replies
+        ? decodeReply(LATEST_VERSION, rawPayload, []).replies
         : [];
     const isRefused =
       statusCode !== 200 || (replies.length === 1 && replies[0]?.kind === "refused");

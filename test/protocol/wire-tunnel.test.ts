@@ -1,0 +1,55 @@
+/** The requests and replies that travel in positions, with the texts that 0.6.0 sends. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MalformedError } from "../../protocol/errors.ts";
+import {
+  decodeReply,
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+} from "../../protocol/wire/versioned.ts";
+import { replyHeader, requestHeader } from "../support/wire-examples.ts";
+
+const digest = "0123456789abcdef".repeat(2);
+const page = (position) => ({ kind: "snapshotChangesOk", changes: [], position, executed: null });
+const changes = { kind: "snapshotChanges", after: "0-11" };
+const members = [{ replica: 3, epoch: 2, floor: [[1, 7]], capacityBytes: 1_000_000 }];
+const requestBytes = (request) => encodeRequest(1, { header: requestHeader, requests: [request] });
+const replyBytes = (reply) => encodeReply(1, { header: replyHeader, replies: [reply] });
+
+for (const [request, after, reply, position] of [
+  [{ kind: "reports" }, "member reports", { kind: "reportsOk", members }, "AQEDAgEBB8CEPQ=="],
+  [{ kind: "storeFull" }, "is the store full", { kind: "storeFullOk", isFull: true }, "true"],
+  [{ kind: "storeFull" }, "is the store full", { kind: "storeFullOk", isFull: false }, "false"],
+  [{ kind: "endDigest", epoch: 3 }, "end of epoch 3", { kind: "endDigestOk", digest }, digest],
+  [changes, "0-11", { ...page("0-12"), summary: { digest, records: 34 } }, `0-12 ${digest} 34`],
+  [changes, "0-11", { ...page("0-12"), summary: { digest, records: null } }, `0-12 ${digest} -`],
+])
+  test(`${request.kind} travels as "${after}", and its reply as "${position}"`, () => {
+    assert.deepEqual(requestBytes(request), requestBytes({ ...changes, after }));
+    assert.deepEqual(decodeRequest(1, requestBytes(request)).requests, [request]);
+    assert.deepEqual(replyBytes(reply), replyBytes(page(position)));
+    assert.deepEqual(decodeReply(1, replyBytes(reply), [request]).replies, [reply]);
+  });
+
+test("a position that only resembles one of these texts stays a position", () => {
+  for (const after of [
+    "",
+    "end of epoch 0",
+    "end of epoch 1x",
+    "end of epoch",
+    "member reports ",
+  ]) {
+    const request = { ...changes, after };
+    assert.deepEqual(decodeRequest(1, requestBytes(request)).requests, [request]);
+  }
+  for (const text of ["", "0-12", "0-12 x 34", `0-12 ${digest} -1`, `0-12 ${digest}`])
+    assert.deepEqual(decodeReply(1, replyBytes(page(text)), [changes]).replies, [page(text)]);
+});
+
+test("a reply without reports is malformed", () => {
+  assert.throws(
+    () => decodeReply(1, replyBytes(page("0-12")), [{ kind: "reports" }]),
+    MalformedError,
+  );
+});
