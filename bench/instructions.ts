@@ -4,8 +4,8 @@
  * three datacenters on a virtual clock, under cachegrind. Their Redis is counted apart. The kernel,
  * workers, the optimizing compiler and major garbage collections are not counted. It needs
  * valgrind.
- *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), read and
- *                   batch (a key among 500); default all
+ *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), read,
+ *                   batch (a key among 500) and ascending (the same in order); default all
  *   --scale X       multiplies the number of requests; default 1
  *   --overwrite     writes existing keys instead of new ones
  *   --omit-previous-values   runs the servers with this setting

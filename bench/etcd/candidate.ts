@@ -187,6 +187,7 @@ async function measure(
   {
     operation,
     keysPerRequest,
+    randomKeys,
     conflictShare,
     readMode,
     readKeys,
@@ -205,6 +206,7 @@ async function measure(
     clients: clients(endpoints.length),
     operation,
     keysPerRequest,
+    randomKeys,
     conflictShare,
     ...length,
   };

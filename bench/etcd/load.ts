@@ -21,6 +21,8 @@ export type Load = {
    */
   readonly operation: "write" | "read" | "batch" | "lock" | "hand-over" | "contend";
   readonly keysPerRequest: number;
+  /** Without it, each client's new keys ascend. */
+  readonly randomKeys?: boolean | undefined;
   /** The share of writes that go to one common key. */
   readonly conflictShare: number;
   /**

@@ -51,6 +51,7 @@ export const summaryRows: readonly SummaryRow[] = [
   toEtcd(rateOf(onMachine.service64)),
   toEtcd(rateOf(onMachine.service256)),
   toEtcd(rateOf(onMachine.batches)),
+  toEtcd(rateOf(onMachine.randomBatches)),
   toEtcd(bytesPerKey),
 ];
 

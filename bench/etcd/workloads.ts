@@ -11,6 +11,7 @@ type Requests = Pick<
   Load,
   | "operation"
   | "keysPerRequest"
+  | "randomKeys"
   | "conflictShare"
   | "readMode"
   | "readKeys"
@@ -57,6 +58,15 @@ function readsOf(kind: string, clients: 1 | 64): Workload {
   };
 }
 const local64: Workload = { ...readsOf("local", 64), readMode: "local" };
+const batches: Workload = {
+  ...writes,
+  id: "batch",
+  title: `batches of ${batchKeys} ascending keys, 6 clients`,
+  operation: "batch",
+  keysPerRequest: batchKeys,
+  clients: () => 6,
+  warmUp: shareOfWrites(0.3 / batchKeys),
+};
 
 /** In the order of their rounds. Those that add the most keys are last. */
 export const onMachine = {
@@ -102,20 +112,18 @@ export const onMachine = {
     title: "a Node service, 256 calls",
     clients: () => 256,
   },
-  batches: {
-    ...writes,
-    id: "batch",
-    title: `batches of ${batchKeys} keys, 6 clients`,
-    operation: "batch",
-    keysPerRequest: batchKeys,
-    clients: () => 6,
-    warmUp: shareOfWrites(0.3 / batchKeys),
+  batches,
+  randomBatches: {
+    ...batches,
+    id: "batch-random",
+    title: `batches of ${batchKeys} random keys, 6 clients`,
+    randomKeys: true,
   },
 } as const satisfies Record<string, Workload>;
 
 /** The batches again, through the relay, which counts their bytes. */
 export const countedBatches: Workload = {
-  ...onMachine.batches,
+  ...batches,
   id: "batch-bytes",
   title: "batches through the relay",
 };

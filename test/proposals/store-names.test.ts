@@ -14,6 +14,7 @@ import { createRng, type Rng } from "../../sim/random.ts";
 import { noLog as log } from "../support/log.ts";
 import { startRedis, type TestRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";
+import { changeExample } from "../support/wire-examples.ts";
 import { completeLiveIndex, put, putAll } from "./store-harness.ts";
 
 async function start(t: TestContext, args: readonly string[] = []) {
@@ -197,6 +198,49 @@ test("INTEGRITY 1: the search for lost records writes nothing and expands no lea
   assert.equal(await changes(), before);
   await admin.config("SET", "maxmemory", "0");
   assert.deepEqual(await encodings(redis), ["listpack"]);
+});
+
+test(`INTEGRITY 1: one search finds every lost key among many new ones, wherever its name is: SEED=${seed}`, async (t) => {
+  const { redis, open } = await start(t);
+  const store = await open("a");
+  const admin = new Redis(redis.url);
+  t.after(() => admin.disconnect());
+  const rng = createRng(`${seed}`);
+  const model = { keys: new Set<string>() };
+  await completeLiveIndex(store);
+  for (let i = 0; i < 30; i++) {
+    await change(store, model, rng, true);
+    const deleted = [...model.keys].filter(() => rng.chance(0.02));
+    await store.transact(putAll(...deleted.map((key) => put(key, null, 2))));
+    if (i % 8 === 0) while (await store.moveNames(50)) {}
+  }
+  const lost = new Set([...model.keys].filter(() => rng.chance(0.2)));
+  for (const key of lost) await admin.del(Buffer.from(`t\xe9st:v:${key}`, "latin1"));
+  for (const key of [...lost].filter(() => rng.chance(0.3))) {
+    // Neighbours on either side or on none, so that it begins, ends or is inside a run.
+    const run = (stem: string) =>
+      Array.from({ length: rng.pick([0, 1, 9, 40]) }, (_, i) => `${stem}\x09${i}`);
+    const others = Array.from({ length: rng.pick([0, 0, 3, 200]) }, () => randomKey(rng));
+    const last = key.charCodeAt(key.length - 1);
+    const below = last > 0 ? key.slice(0, -1) + String.fromCharCode(last - 1) : key;
+    const keys = [...new Set([...others, ...run(key), key, ...run(below)])];
+    assert.deepEqual(
+      await store.integrity.findLost("value", keys),
+      keys.filter((each) => lost.has(each)),
+    );
+  }
+  const reported = new Set<string>();
+  store.integrity.onLoss((refs) => {
+    for (const { id } of refs) reported.add(id);
+  });
+  store.dropCache();
+  await store.transact((tx) => {
+    const ids = [...model.keys, "new"];
+    tx.need(() => ids.map((id) => ({ kind: "value", id })));
+    for (const id of ids) tx.get("value", id);
+    tx.append(changeExample);
+  });
+  assert.deepEqual(reported, lost);
 });
 
 test("names move into leaves once their share reaches a threshold, and each step resumes after the last", async (t) => {

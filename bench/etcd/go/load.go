@@ -26,6 +26,7 @@ type load struct {
 	Operation      string
 	KeysPerRequest int
 	ConflictShare  float64
+	RandomKeys     bool
 	ReadMode       string
 	ReadKeys       int
 	IntervalMs     int
@@ -128,6 +129,9 @@ func (g *generator) run(l load) (loadResult, error) {
 			isConnected := sync.OnceFunc(connected.Done)
 			defer isConnected()
 			newKey := keySequence(g.runs, i)
+			if l.RandomKeys {
+				newKey = func() string { return fmt.Sprintf("%016x", rand.Uint64()) }
+			}
 			request := func(ctx context.Context) error { return operate(ctx, c, newKey) }
 			endpoint, interval := i%len(l.Endpoints), time.Duration(l.IntervalMs)*time.Millisecond
 			if i >= l.Clients {

@@ -78,7 +78,7 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
   await send(warmUp);
   // The dead buffers of batches would force a major collection during the count. It discards
   // optimized code, so batches come last.
-  if (workload.name === "batch") globalThis.gc?.();
+  if (workload.keys > 1) globalThis.gc?.();
   await send(lastQuarter);
   const measure = (): Promise<void> => withoutOptimizing(() => send(measured));
   await (plan.profiles === null

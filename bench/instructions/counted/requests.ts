@@ -13,6 +13,11 @@ function newKey(): string {
   return createHash("sha256").update(String(keysMade++)).digest("hex").slice(0, 16);
 }
 
+/** As in bench/etcd, and in an import of a sorted file. */
+function nextKey(): string {
+  return `8000${String(keysMade++).padStart(12, "0")}`;
+}
+
 function encode(
   method: string,
   path: string,
@@ -49,8 +54,9 @@ export function requestsOf(
 function newRequests({ name, keys }: Workload, count: number): Buffer[] {
   return Array.from({ length: count }, () => {
     if (name === "read") return encode("GET", `/v1/kv/${READ_KEY}`);
-    if (name !== "batch") return encode("PUT", `/v1/kv/${newKey()}`, VALUE);
-    const { path, body } = setCommands(Array.from({ length: keys }, newKey), VALUE);
+    if (keys === 1) return encode("PUT", `/v1/kv/${newKey()}`, VALUE);
+    const names = Array.from({ length: keys }, name === "ascending" ? nextKey : newKey);
+    const { path, body } = setCommands(names, VALUE);
     return encode("POST", path, body, "application/json");
   });
 }

@@ -1,7 +1,7 @@
 /** The fixed workloads. Keys have 16 bytes, and values have 64. */
 
 export type Workload = {
-  readonly name: "crowd" | "write" | "batch" | "read";
+  readonly name: "crowd" | "write" | "batch" | "ascending" | "read";
   readonly title: string;
   /** Closed-loop clients, spread over the datacenters. */
   readonly clients: number;
@@ -51,10 +51,20 @@ export const workloads: readonly Workload[] = [
   },
   {
     name: "batch",
-    title: "a key in a batch of 500",
+    title: "a random key in a batch of 500",
     clients: 3,
     keys: 500,
     warmUp: 32,
+    measured: 24,
+    requestMs: 40,
+    busyShare: 0.5,
+  },
+  {
+    name: "ascending",
+    title: "an ascending key in a batch of 500",
+    clients: 3,
+    keys: 500,
+    warmUp: 16,
     measured: 24,
     requestMs: 40,
     busyShare: 0.5,

@@ -57,11 +57,8 @@ export function packBatch(
   if (batch.changesBytesMax === undefined) writeBoolean(writer, false);
   else writeNumber(writer, batch.changesBytesMax);
   const missed = missedBy(transactions);
-  packEnds(writer, [2 * missed.length]);
-  for (const { member, name } of missed) {
-    writeString(writer, member);
-    writeString(writer, name, prefix);
-  }
+  packEnds(writer, [missed.length]);
+  for (const { member } of missed) writeString(writer, member);
   const order: (readonly Check[])[] = [];
   for (const group of groupsOf(transactions)) {
     const checks = packGroup(writer, group, prefix);
@@ -82,7 +79,12 @@ export function packBatch(
 function missedBy(transactions: readonly BatchTransaction[]): Listed[] {
   const all: Listed[] = [];
   for (const { missed = [] } of transactions) for (const record of missed) all.push(record);
-  return all;
+  return all.sort(byMember);
+}
+
+/** The order that find-lost.lua needs. */
+export function byMember(a: Listed, b: Listed): number {
+  return a.member < b.member ? -1 : Number(a.member !== b.member);
 }
 
 function changesState({ appends, digestDelta }: BatchTransaction): boolean {

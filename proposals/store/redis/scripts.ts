@@ -3,7 +3,15 @@
 import { readFileSync } from "node:fs";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { CLAIM_MS, LARGE_CHANGE_BYTES } from "../backend.ts";
-import { outcomesName, recordName, SETS, TOMBSTONE_PREFIX, VALUE_PREFIX } from "../keys.ts";
+import {
+  outcomesName,
+  REPLICATED_KINDS,
+  recordName,
+  SETS,
+  stateName,
+  TOMBSTONE_PREFIX,
+  VALUE_PREFIX,
+} from "../keys.ts";
 import { FIRST_MARK } from "../loss-mark.ts";
 import { TRIM_STEP_BYTES } from "../retention.ts";
 import type { RedisStoreOptions } from "./options.ts";
@@ -83,7 +91,12 @@ export function scriptsFor({
     DELETED: TOMBSTONE_PREFIX,
   });
   const names = nameKeys + sources.names;
-  const findLost = `local function findLost(list, from, to)\n${nameKeys}${sources.findLost}end\n`;
+  // The first letter of a name in the index is the kind of its record. Few searches need the table.
+  const recordPrefixes = REPLICATED_KINDS.map(
+    (kind) => `${stateName(kind, "")} = ${literal(prefix + recordName(kind, ""))}`,
+  );
+  const findLost = `local function recordPrefixes() return { ${recordPrefixes} } end
+    local function findLost(list, from, to)\n${nameKeys}${sources.findLost}end\n`;
   // Few batches delete or move names. In a function of their own, the functions for that are
   // created only for those.
   const openNames = `local function openNames()\n${names}${sources.changeNames}

@@ -25,6 +25,7 @@ import { readSpace, readUsage } from "./info.ts";
 import { createMaxmemoryCheck, readQuota } from "./maxmemory.ts";
 import { createNameIndex } from "./name-index.ts";
 import type { RedisStoreOptions } from "./options.ts";
+import { byMember } from "./pack.ts";
 import { checkPermissions } from "./permissions.ts";
 import { queryAsDefaultUser } from "./probe.ts";
 import { readShort, type Script, type Scripts, scriptsFor } from "./scripts.ts";
@@ -222,15 +223,16 @@ function redisBackend(parts: BackendParts): Backend {
       return (found as Buffer[]).map((member) => member.toString("latin1"));
     },
     async findLost(set, records) {
-      const args = records.flatMap(({ member, name }) => [
-        Buffer.from(member, "latin1"),
-        key(name),
-      ]);
+      const sorted = records.toSorted(byMember);
+      const args = sorted.flatMap(({ member, name }) =>
+        set === "open" ? [Buffer.from(member, "latin1"), key(name)] : Buffer.from(member, "latin1"),
+      );
       const positions = (await run(
         set === "open" ? scripts.findLostInstances : scripts.findLost,
         ...args,
       )) as number[];
-      return positions.flatMap((position) => records[position]?.name ?? []);
+      const lost = new Set(positions.map((position) => sorted[position]));
+      return records.filter((record) => lost.has(record)).map(({ name }) => name);
     },
     countLost: () => run(scripts.countLostNames, key(recordName("value", ""))) as Promise<number>,
     entries: readChanges,
