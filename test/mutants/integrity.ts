@@ -114,4 +114,25 @@ export const integrity: readonly Mutant[] = [
     ">= 0",
     "proposals/learner-comparison: become stale unnoticed",
   ),
+  mutant(
+    "a batch searches for its absent names unsorted",
+    "proposals/store/redis/pack.ts",
+    "all.sort(byMember)",
+    "all",
+    "proposals/store-lost-runs: format 9:",
+  ),
+  mutant(
+    "a read searches for its absent names unsorted",
+    "proposals/store/redis/store.ts",
+    "records.toSorted(byMember)",
+    "records",
+    "proposals/store-lost-runs: format 9:",
+  ),
+  mutant(
+    "a cloned store votes again after another suspension",
+    "proposals/core/voting-guard.ts",
+    'if (guard.unverifiedStorage?.kind === "cloned") return;',
+    "",
+    "proposals/storage-check: lets a cloned store vote",
+  ),
 ];
