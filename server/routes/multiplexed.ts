@@ -19,7 +19,7 @@ import { createReadBudget, type ReadBudget } from "../http/read-budget.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { CLIENT_CLOSED_REQUEST, type RequestObserver } from "../http/request-end.ts";
 import type { WriteDeps } from "../http/usage.ts";
-import { keyResponseOf, serveKeyRead, serveKeyWrite } from "./kv.ts";
+import { serveKeyRead, serveKeyWrite } from "./kv.ts";
 import { parseList, parseRequest } from "./multiplexed-requests.ts";
 import { openResponse, type ResponseStream } from "./multiplexed-response.ts";
 import { propose } from "./proposals.ts";
@@ -181,16 +181,7 @@ function isReadRoute(method: string, route: string): boolean {
 }
 
 function handlersOf(deps: WriteDeps, admission: Admission): readonly Handler[] {
-  const readOne = async (request: RouteRequest): Promise<RouteResponse> => {
-    const { status, entry, read } = await serveKeyRead(deps, admission, request);
-    if (status !== 200) return { status, dataBytes: 0, isRead: true, body: () => null };
-    return {
-      status,
-      dataBytes: entry.value.length,
-      isRead: true,
-      body: () => keyResponseOf(entry, read),
-    };
-  };
+  const readOne = (request: RouteRequest) => serveKeyRead(deps, admission, request);
   const put = (request: RouteRequest) =>
     serveKeyWrite(deps, admission, request, writtenValue(request.body));
   return [
