@@ -4,8 +4,8 @@
  *   --no-build     does not build dist/
  *   --store LIST   the databases to install: redis (the default), postgres, or redis,postgres
  *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Patroni,
- *                  Helm, Compose, Consul, OpenTofu, Traefik, actionlint, and with apt-get Chromium,
- *                  nginx, Apache, HAProxy, promtool, zsh, curl and jq
+ *                  Helm, Compose, Consul, OpenTofu, Traefik, actionlint, ShellCheck, and with
+ *                  apt-get Chromium, nginx, Apache, HAProxy, promtool, zsh, curl and jq
  */
 import { setMaxListeners } from "node:events";
 import { constants } from "node:os";
@@ -23,6 +23,7 @@ import {
   pgBouncer,
   postgres,
   redis,
+  shellCheck,
   temporal,
 } from "./setup/programs.mjs";
 import { createProgress } from "./setup/progress.mjs";
@@ -36,7 +37,15 @@ import { isNodeTooOld, nodeWanted } from "./tools.mjs";
  */
 
 /** The tests that need one of these are skipped without it. */
-const optionalPrograms = [pgBouncer, patroni, helm, compose, actionlint, ...consulClients];
+const optionalPrograms = [
+  pgBouncer,
+  patroni,
+  helm,
+  compose,
+  actionlint,
+  shellCheck,
+  ...consulClients,
+];
 
 /**
  * Sets up, with progress on standard error. If something cannot be had, it prints one message and

@@ -275,6 +275,10 @@ export function findActionlint() {
   return onPath("actionlint") ?? onPath("actionlint", cacheBin());
 }
 
+export function findShellCheck() {
+  return onPath("shellcheck") ?? onPath("shellcheck", cacheBin());
+}
+
 /** Every standalone Docker Compose on PATH and in the cache, in the order of preference. */
 export function composeCandidates() {
   return [onPath("docker-compose"), onPath("docker-compose", cacheBin())].filter(

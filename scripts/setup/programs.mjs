@@ -7,6 +7,7 @@ import {
   findPatroni,
   findPgBouncer,
   findPyConsul,
+  findShellCheck,
   helmCandidates,
   isComposeSupported,
   isHelmSupported,
@@ -233,6 +234,23 @@ export const actionlint = {
   archive: null,
   conda: "actionlint=1.7",
   brew: "actionlint",
+};
+
+/**
+ * Only tests need it. They check the shell scripts.
+ *
+ * @type {Program}
+ */
+export const shellCheck = {
+  title: "ShellCheck",
+  files: ["shellcheck"],
+  wanted: "any version",
+  how: "Install shellcheck on PATH: https://www.shellcheck.net",
+  candidates: () => [findShellCheck()].filter((path) => path !== null),
+  isSupported: () => true,
+  archive: null,
+  conda: "shellcheck=0.11",
+  brew: "shellcheck",
 };
 
 /** The chart and the compose files have the same version. */

@@ -106,7 +106,9 @@ test("docs/go.md", { skip: withoutGo }, async (t) => {
     assert.match(await guide.shell("go test -v"), /^--- PASS/m);
   });
   await t.test("its copy of a prefix outlasts errors, and never goes back", async () => {
-    const printed = await guide.shell(`cp "${goPrograms}/copy_test.go" .; go test -v -run Copy`);
+    const printed = await guide.shell(`cp "${goPrograms}/copy_test.go" .
+      go vet .
+      go test -v -run Copy`);
     assert.match(printed, /^--- PASS: TestCopy/m);
   });
 });

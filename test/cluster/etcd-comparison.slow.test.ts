@@ -24,12 +24,14 @@ function whyNot(): string | false {
   return findEtcd() === null ? "etcd 3.6 is missing: npm run bench -- etcd builds it" : false;
 }
 
-test("the load generator and the relay pass their Go tests", { skip }, () => {
-  const { status, stdout, stderr } = spawnSync(findGo() ?? "go", ["test", "."], {
-    cwd: goModule,
-    encoding: "utf8",
-  });
-  assert.equal(status, 0, `${stdout}${stderr}`);
+test("the load generator and the relay pass go vet and their Go tests", { skip }, () => {
+  for (const command of ["vet", "test"]) {
+    const { status, stdout, stderr } = spawnSync(findGo() ?? "go", [command, "./..."], {
+      cwd: goModule,
+      encoding: "utf8",
+    });
+    assert.equal(status, 0, `${stdout}${stderr}`);
+  }
 });
 
 test("the comparison measures each ratio of the summary, draws the charts, and leaves nothing behind", {

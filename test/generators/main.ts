@@ -38,12 +38,14 @@ const GENERATORS = {
     skip: withoutMaven || withoutGo,
     script: `${openApiGenerator("go")}
       mkdir check; cp "${programs}/openapi-generator.go" check/main.go; go mod tidy
+      go vet ./check
       go run ./check`,
   },
   "oapi-codegen": {
     skip: withoutGo,
     script: `${documented("oapi-codegen")}
       cp "${programs}/oapi-codegen.go" main.go
+      go vet .
       go run .`,
   },
   "openapi-python-client": {

@@ -8,7 +8,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { parse } from "yaml";
-import { findActionlint } from "../../scripts/tools.mjs";
+import { findActionlint, findShellCheck } from "../../scripts/tools.mjs";
 import { steps } from "../release/steps.ts";
 import { repository } from "../support/doc-blocks.ts";
 
@@ -18,7 +18,9 @@ const actionlint = findActionlint();
 test("actionlint accepts every workflow", {
   skip: actionlint === null && "actionlint is not installed",
 }, () => {
-  const { status, stdout, stderr } = spawnSync(actionlint, readdirSync(folder), {
+  // By itself, actionlint finds ShellCheck only on PATH.
+  const args = [`-shellcheck=${findShellCheck() ?? ""}`, ...readdirSync(folder)];
+  const { status, stdout, stderr } = spawnSync(actionlint, args, {
     cwd: folder,
     encoding: "utf8",
   });
