@@ -12,11 +12,11 @@
  *   --times N       multiplies the seeds of the campaigns
  *   --results FILE  keeps the records in this file, and the logs beside it
  */
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { readOptions } from "../../scripts/options.mjs";
 import { repository, textOf } from "../support/doc-blocks.ts";
-import { changedSince, git } from "./changes.ts";
+import { changedSince, countsAsChange, git } from "./changes.ts";
 import { appendRecord, currentVersions, RECORDS, type RunRecord, readRecords } from "./records.ts";
 import { runCommand } from "./run.ts";
 import { type Command, commandsOf, type Step, steps } from "./steps.ts";
@@ -35,10 +35,15 @@ const names = steps.map(({ name }) => name);
 for (const name of options.step)
   if (!names.includes(name))
     refuse(`There is no step "${name}". The steps are: ${names.join(", ")}`);
-if (!(Number(options.minutes) >= 0) || !/^\d{1,15}$/.test(options.from ?? "0"))
-  refuse("--minutes and --from take a number from 0");
-if (!/^[1-9]\d{0,3}$/.test(options.times)) refuse("--times takes a number from 1 to 9999");
-if (options.again && options.step.length === 0) refuse("--again needs --step");
+for (const [name, pattern, wanted] of [
+  ["minutes", /^(\d*\.?\d+|Infinity)$/, "a number from 0"],
+  ["from", /^\d{1,15}$/, "a whole number of at most 15 digits"],
+  ["times", /^[1-9]\d{0,3}$/, "a whole number from 1 to 9999"],
+] as const)
+  if (!pattern.test(options[name] ?? "0"))
+    refuse(`--${name} takes ${wanted}, not "${options[name]}".`);
+if (options.again && options.step.length === 0)
+  refuse("--again needs --step, which names a step to repeat.");
 
 const release: string = JSON.parse(textOf("package.json")).version;
 const volume = {
@@ -46,9 +51,8 @@ const volume = {
   from: options.from === undefined ? undefined : Number(options.from),
   times: Number(options.times),
 };
-const file = options.results === undefined ? join(repository, RECORDS) : resolve(options.results);
+const file = openResults(options.results ?? join(repository, RECORDS));
 const logs = dirname(file);
-mkdirSync(logs, { recursive: true });
 const endMs = performance.now() + 60_000 * Number(options.minutes);
 const stopping = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stopping.abort(signal));
@@ -91,6 +95,25 @@ const exitCodes = Object.entries({ failed: 1, "not run": 4, incomplete: 3, inter
 process.exitCode = exitCodes.find(([verdict]) => verdicts.includes(verdict))?.[1] ?? 0;
 
 type Run = Command & { readonly step: Step };
+
+/** A command can take an hour, so a file that cannot take its record is refused beforehand. */
+function openResults(given: string): string {
+  const path = resolve(given);
+  try {
+    if (given.endsWith("/") || statSync(path, { throwIfNoEntry: false })?.isDirectory())
+      refuse(`${path} is a folder. Give --results a file, such as ${join(path, "records.jsonl")}.`);
+    if (countsAsChange(dirname(path)))
+      refuse(
+        `The records and logs in ${dirname(path)} would change the working tree. Give --results a file outside it, or in .epoxy/.`,
+      );
+    mkdirSync(dirname(path), { recursive: true });
+    appendFileSync(path, "");
+    readRecords(path);
+  } catch (error) {
+    refuse(`Cannot keep the records in ${path}: ${error.message}. Give --results another file.`);
+  }
+  return path;
+}
 
 function currentRecords(): RunRecord[] {
   return readRecords(file).filter((record) => record.release === release);

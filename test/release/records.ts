@@ -30,7 +30,16 @@ export type RunRecord = {
 
 export function readRecords(file: string): RunRecord[] {
   const lines = existsSync(file) ? readFileSync(file, "utf8").split("\n") : [];
-  return lines.filter((line) => line.trim() !== "").map((line) => JSON.parse(line));
+  return lines.flatMap((line, index) => {
+    if (line.trim() === "") return [];
+    try {
+      const record = JSON.parse(line);
+      if (typeof record.verdict === "string") return [record];
+    } catch {
+      // The error below names the line, which that of the parser does not.
+    }
+    throw new Error(`its line ${index + 1} is not a record of the release tests`);
+  });
 }
 
 export function appendRecord(file: string, record: RunRecord): void {

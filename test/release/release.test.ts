@@ -140,6 +140,28 @@ test("a pass after a failure succeeds only on another commit", (t) => {
   assert.deepEqual(exitCodes, [1, 0]);
 });
 
+test("a bad option is refused before any work, with its value and a remedy", (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const other = join(folder, "other.json");
+  writeFileSync(other, "{}\n");
+  for (const [option, message] of [
+    [`--results=${folder}`, /-release-\w+ is a folder\. Give --results a file, such as .*\.jsonl/],
+    [`--results=${folder}/new/`, /new is a folder/],
+    [`--results=${other}`, /other\.json: its line 1 is not a record.*Give --results another/],
+    [`--results=${other}/records`, /Cannot keep the records in .*other\.json\/records: E/],
+    ["--results=test/records.jsonl", /test would change the working tree\. Give --results/],
+    ["--minutes=", /--minutes takes a number from 0, not ""/],
+    ["--from=1.5", /--from takes a whole number .*, not "1\.5"/],
+  ] as const) {
+    const words = "--import tsx test/release/main.ts --step audit --minutes 0".split(" ");
+    const ended = spawnSync(process.execPath, [...words, option], { cwd: repository });
+    assert.match(`${ended.stderr}`, message);
+    assert.deepEqual([ended.status, `${ended.stdout}`], [2, ""]);
+  }
+  assert.deepEqual(readdirSync(folder), ["other.json"]);
+});
+
 test("every case of the fault campaign runs once with a single build, except the soaks", () => {
   const { commands } = steps.find(({ name }) => name === "torture");
   const all = suites.flatMap(({ cases }) => cases.map(({ name }) => name));
