@@ -9,7 +9,7 @@ const histories = new URL("../histories/", import.meta.url);
 // A running workflow outlives the code it started on. Each of these histories runs a branch of
 // workflows/ that no other one does. New ones: RECORD_HISTORIES=1 node --import tsx --test
 // test/workflows/one-temporal/takeover.ts Keep the one that shows your change, and restore the
-// others.
+// others. A file continued-COMMIT.json begins with the state that this commit passed to a next run.
 test("recorded histories replay", async (t) => {
   Runtime.install({ logger: new DefaultLogger("ERROR", () => undefined), shutdownSignals: [] });
   const bundle = await workflowBundle();

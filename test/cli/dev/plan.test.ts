@@ -151,7 +151,7 @@ describe("the folder of a cluster", () => {
     assert.throws(() => openFolder({ data, port: 7_100 }), UsageError);
   });
 
-  test("opens with and without added datacenters", (t) => {
+  test("opens with and without added datacenters and stores", (t) => {
     const data = mkdtempSync(join(tmpdir(), "epoxy-test-"));
     t.after(() => rmSync(data, { recursive: true, force: true }));
     const released = {
@@ -163,7 +163,11 @@ describe("the folder of a cluster", () => {
       formed: true,
       pid: process.pid,
     };
-    for (const stored of [released, { ...released, added: [{ region: "JP" }, { region: null }] }]) {
+    for (const stored of [
+      released,
+      { ...released, added: [{ region: "JP" }, { region: null }] },
+      { ...released, format: 2, stores: ["redis", "postgres", "redis"] },
+    ]) {
       writeFileSync(join(data, "dev.json"), JSON.stringify(stored));
       assert.deepEqual(openFolder({ data, datacenters: 3 }).state, stored);
     }
