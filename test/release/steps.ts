@@ -140,9 +140,9 @@ export const steps: readonly Step[] = [
   },
   {
     name: "upgrade",
-    what: "Rolling upgrades from each release and back, without a failed request, and then `epoxy verify`",
+    what: "Rolling upgrades from each release and back, with ordered locks and an unfinished membership change, without a failed request, and then `epoxy verify`",
     limit:
-      "PostgreSQL only from 0.2.0 and the last two releases. Two learners only from the last release.",
+      "PostgreSQL only from 0.2.0 and the last two releases. Two learners only from the last release. Locks from 0.2.0 on, and membership changes from 0.5.0 on.",
     commands: [
       // The words are the commit, the store, the servers of each datacenter, and the learners.
       `${previous} redis 1 2`,
@@ -155,10 +155,10 @@ export const steps: readonly Step[] = [
   },
   {
     name: "old-clients",
-    what: "Each release's client: keys, TTLs, locks, watches and caches",
-    limit: "No faults.",
+    what: "Each release's clients in TypeScript, Python and Go: keys, TTLs, plain and ordered locks, and watches",
+    limit: "No faults. Caches only in TypeScript.",
     commands: [`${TSX} test/deploy/install/old-clients.ts`],
-    lacks: history,
+    lacks: () => history() ?? programs("python3", "go")(),
   },
   {
     name: "older-temporal",

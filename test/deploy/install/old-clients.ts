@@ -2,7 +2,8 @@
  * The release step `old-clients`: the client of each earlier release uses keys, TTLs, locks,
  * watches and caches on a cluster of this build, in its newest format. Today's client takes the
  * other part of each scenario, at another datacenter. A release runs those that it has calls for.
- * Today's client also runs all scenarios on clusters of the last two releases.
+ * Today's client also runs all scenarios on clusters of the last two releases. The clients for
+ * Python and Go run in the drivers of their release, beside today's drivers in all languages.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -10,9 +11,10 @@ import { test } from "node:test";
 import * as today from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
+import { buildDrivers, languages } from "../../faults/clients/driver.ts";
 import { startCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { builtAt, clientOf, releases } from "./releases.ts";
+import { builtAt, clientOf, isAtLeast, releases } from "./releases.ts";
 
 const until = (what, isMet) => eventually(what, hangTimeoutMs, isMet);
 const valueAt = async (client, key) => (await client.get(key))?.value ?? null;
@@ -118,6 +120,34 @@ const scenarios = {
       );
     },
   },
+  "ordered locks": {
+    since: "35da3269",
+    async run({ old, current, prefix }) {
+      const name = `${prefix}lock`;
+      const tokens = [];
+      const waiters = [];
+      await old.lock(name, { ordered: true }, async ({ token }) => {
+        tokens.push(token);
+        // Each client follows itself and the other one.
+        for (const [nth, client] of [current, old, old, current, current, old].entries()) {
+          waiters.push(
+            client.lock(name, { ordered: true }, async (held) => {
+              assert.ok(held.token > tokens.at(-1));
+              assert.equal(await valueAt(client, `${prefix}served`), nth === 0 ? null : `${nth}`);
+              tokens.push(held.token);
+              await client.put(`${prefix}served`, `${nth + 1}`);
+            }),
+          );
+          await until(
+            `waiter ${nth} is in the queue`,
+            async () => (await old.lockStatus(name)).waiters.length > nth,
+          );
+        }
+        assert.equal(tokens.length, 1);
+      });
+      await Promise.all(waiters);
+    },
+  },
   caches: {
     since: "c018463",
     async run({ old, current, prefix }) {
@@ -138,6 +168,66 @@ const scenarios = {
   },
 };
 
+/** `old` is a driver, and `others` are today's drivers. */
+const driverScenarios = {
+  async keys({ old, others: [current], key }) {
+    const { version } = await old.call({ op: "put", key, value: "\xff\0" });
+    const read = await current.call({ op: "get", key });
+    assert.deepEqual([read.value, read.version], ["\xff\0", version]);
+    await current.call({ op: "put", key, value: "1" });
+    for (const [request, ok] of [
+      [{ op: "cas", expect: "0", value: "lost" }, false],
+      [{ op: "cas", expect: "1", value: "2" }, true],
+      [{ op: "add", delta: 5 }, true],
+      [{ op: "txn", value: "lost" }, false],
+      [{ op: "reserve", value: "lost" }, false],
+    ])
+      assert.equal((await old.call({ ...request, key })).ok, ok, request.op);
+    const { entries } = await old.call({ op: "list", key, read: "linearizable" });
+    assert.deepEqual(entries, [{ key, value: "7", version: version + 3 }]);
+    await old.call({ op: "delete", key });
+    assert.equal((await current.call({ op: "get", key })).value, null);
+  },
+  async TTLs({ old, others: [current], key }) {
+    await old.call({ op: "put", key: `${key}long`, value: "kept", ttlMs: 600_000 });
+    await old.call({ op: "put", key, value: "soon gone", ttlMs: 2_000 });
+    await until("the key expires", async () => (await old.call({ op: "get", key })).value === null);
+    assert.equal((await current.call({ op: "get", key: `${key}long` })).value, "kept");
+  },
+  async watches({ old, others: [current], key }) {
+    const watch = await old.call({ op: "watch", key });
+    await until("the watch has begun", () => watch.events.length > 0);
+    await current.call({ op: "put", key: `outside/${key}`, value: "0" });
+    await current.call({ op: "put", key, value: "1", ttlMs: 60_000 });
+    await current.call({ op: "delete", key });
+    await until("the watch has the delete", () => watch.events.at(-1).event === "delete");
+    const seen = watch.events.map(({ event, value }) => value ?? event);
+    assert.deepEqual(seen, ["gap", "1", "delete"]);
+    await watch.release();
+  },
+  locks: (setting) => compete(setting, false),
+  // The drivers of 0.6.0 ignore the option, so their plain calls compete with the queue.
+  "ordered locks": (setting) => compete(setting, true),
+};
+
+async function compete({ old, others, key }, ordered) {
+  const tokens = [];
+  let holders = 0;
+  const takeTurns = async (driver) => {
+    for (let turn = 0; turn < 10; turn++) {
+      const held = await driver.call({ op: "lock", key, ordered });
+      assert.equal(++holders, 1);
+      assert.ok(held.token > (tokens.at(-1) ?? 0));
+      tokens.push(held.token);
+      await assert.rejects(old.call({ op: "lock", key, waitMs: 0 }), { code: "held" });
+      assert.ok(await held.isValid());
+      holders--;
+      await held.release();
+    }
+  };
+  await Promise.all([old, ...others].map(takeTurns));
+}
+
 test("the clients of earlier releases", async (t) => {
   const libraries = await Promise.all(releases.map((commit) => import(clientOf(builtAt(commit)))));
   const cluster = await startCluster();
@@ -148,13 +238,28 @@ test("the clients of earlier releases", async (t) => {
   for (const [nth, library] of libraries.entries()) {
     const old = library.createClient({ endpoints: [cluster.api(1).url] });
     for (const [name, { since, run }] of Object.entries(scenarios)) {
-      if (releases.indexOf(since) > nth) continue;
+      if (!isAtLeast(releases[nth], since)) continue;
       await t.test(`${releases[nth]}: ${name}`, () =>
         run({ old, current, library, prefix: `${releases[nth]}/${name}/` }),
       );
       count++;
     }
     await old.close();
+  }
+  const startToday = await buildDrivers();
+  const others = languages.map((language, nth) =>
+    startToday(t, language, { endpoints: [cluster.api(2 + (nth % 2)).url] }),
+  );
+  for (const commit of releases.filter((each) => isAtLeast(each, "168659ef"))) {
+    const start = await buildDrivers(builtAt(commit));
+    for (const language of ["Python", "Go"] as const) {
+      const old = start(t, language, { endpoints: [cluster.api(1).url] });
+      for (const [name, run] of Object.entries(driverScenarios)) {
+        const key = `${commit}/${language}/${name}/`;
+        await t.test(`${commit} in ${language}: ${name}`, () => run({ old, others, key }));
+        count++;
+      }
+    }
   }
   reportCounts({ scenarios: count });
 });
