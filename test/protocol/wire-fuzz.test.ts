@@ -80,6 +80,12 @@ targets.push(
       .sample(anyReplyEnvelope, { seed, numRuns: 200 })
       .map((envelope) => encodeReply(1, envelope)),
   ].map((bytes) => ({ bytes, again: replyAgain, canonical: true })),
+  ...recordExamples.reports.map(({ members }) => ({
+    bytes: encodeReply(1, { header: replyHeader, replies: [{ kind: "reportsOk", members }] }),
+    again: (bytes) => encodeReply(1, decodeReply(1, bytes, [requestExamples.reports])),
+    // Its decoder skips what is not base64.
+    canonical: false,
+  })),
   ...(Object.keys(recordExamples) as RecordKind[]).flatMap((kind) => recordTargets(kind)),
   {
     bytes: encodeChange(changeExample),
