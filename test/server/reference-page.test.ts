@@ -1,9 +1,10 @@
-/** docs/http-api.md and docs/cli.md name every route, command and message, and no other. */
+/** The manual names every route, command, message and code of `/readyz`, and no other. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Command } from "commander";
 import { buildProgram } from "../../cli/program.ts";
+import { PROBLEM_CODES } from "../../protocol/codes.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 const textOf = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
@@ -99,4 +100,27 @@ test("every peer message is documented", () => {
   );
   const inTables = new Set(documented(peerMessages, /`([A-Z]\w+)`/g));
   assert.deepEqual([...inTables].filter((name) => name !== "POST").sort(), kinds.sort());
+});
+
+/** The codes in the first table of a section of the monitoring guide. */
+function codesUnder(heading: string): string[] {
+  const [, section] = textOf("docs/operating/monitoring.md").split(`\n## ${heading}\n`);
+  const [table] = section.slice(section.indexOf("| Code |")).split("\n\n");
+  return documented(table, /^\| `(\w+)`/gm);
+}
+
+test("every code of /readyz is documented", () => {
+  assert.deepEqual(codesUnder("Readiness"), PROBLEM_CODES.toSorted());
+});
+
+test("every advisory is documented, in the guide and in the OpenAPI document", async (t) => {
+  // The codes are a type, to which the compiler holds every advisory.
+  const [union] = /^export type Advisory = [^;]+/m.exec(textOf("proposals/ports.ts"));
+  const codes = documented(union, /"(\w+)"/g);
+  assert.deepEqual(codesUnder("Advisories"), codes);
+  const { app } = fakeApp();
+  t.after(() => app.close());
+  const { components } = (await app.inject({ url: "/openapi.json" })).json();
+  const { description } = components.schemas.Advisory.properties.code;
+  assert.deepEqual(documented(description, /\b([a-z]+[A-Z]\w+)/g), codes);
 });
