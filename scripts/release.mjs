@@ -1,8 +1,8 @@
 /**
  * `npm run release -- --out FOLDER --registry HOST/PATH`: builds the server's archive, the packages
- * of the client and the test server, the Python client's wheel, the image and the chart, with
- * release notes and checksums. It publishes nothing. It needs Python, Helm, and Buildah or Docker
- * with buildx.
+ * of the client and the test server, the Python client's wheel, the manual's site, the image and
+ * the chart, with release notes and checksums. It publishes nothing. It needs Python, Helm, and
+ * Buildah or Docker with buildx.
  *   --out FOLDER          a new folder for the files
  *   --registry HOST/PATH  where the image will be published. The chart's default image is
  *                         HOST/PATH/epoxy
@@ -28,12 +28,14 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { buildSite } from "./manual/build.mjs";
 import { readOptions } from "./options.mjs";
 import { parseArchitectures, parseFolder, parseRegistry, parseUrl } from "./release/arguments.mjs";
 import { buildChart } from "./release/chart.mjs";
 import { requireTrackedFiles } from "./release/checkout.mjs";
 import { filesOf, imagesToAdd, writeChecksums } from "./release/files.mjs";
 import { buildImage } from "./release/image.mjs";
+import { packManual } from "./release/manual.mjs";
 import { notesOf } from "./release/notes.mjs";
 import { buildPackages } from "./release/packages.mjs";
 import { requirePrograms } from "./release/programs.mjs";
@@ -84,9 +86,11 @@ async function release(job) {
     const folder = join(scratch, "release");
     mkdirSync(folder);
     const build = { job, scratch, files: filesOf(folder, version), version, registry, repository };
-    console.log("release  building the packages and the chart");
+    console.log("release  building the packages, the manual and the chart");
     await buildPackages(build);
     await buildWheel(build);
+    await buildSite(job, join(scratch, "site"));
+    await packManual(build, join(scratch, "site"));
     await buildChart(build, helm);
     for (const architecture of architectures) {
       console.log(`release  building the image for ${architecture}`);

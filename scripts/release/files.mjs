@@ -34,6 +34,7 @@ export function filesOf(folder, version) {
     testing: join(folder, `epoxy-testing-${version}.tgz`),
     wheel: join(folder, `epoxy_kv-${version}-py3-none-any.whl`),
     chart: join(folder, `epoxy-chart-${version}.tgz`),
+    manual: join(folder, `epoxy-manual-${version}.tgz`),
     image: (/** @type {string} */ architecture) =>
       join(folder, `epoxy-image-${version}-${architecture}.tar`),
     notes: join(folder, "NOTES.md"),

@@ -25,6 +25,7 @@ const pages = [
   "ARCHITECTURE.md",
   "CONTRIBUTING.md",
   "docs/releasing.md",
+  "spec/STATUS.md",
   "examples/reservations/README.md",
   "test/faults/torture/README.md",
 ];

@@ -29,6 +29,7 @@ const COPIED = [
   "scripts",
   "test",
   "docs",
+  "spec",
   "examples",
   "ARCHITECTURE.md",
   "package.json",

@@ -3,16 +3,13 @@
  * Each folder of tools/ pins and locks one tool, so that none is a dependency of the product.
  */
 import { execFile, execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
 import {
   cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
-  readdirSync,
   readFileSync,
   realpathSync,
-  renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -20,7 +17,8 @@ import {
 import { tmpdir } from "node:os";
 import { basename, delimiter, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { cacheFolder, noTelemetry } from "../../scripts/tools.mjs";
+import { installPinned } from "../../scripts/pinned-tools.mjs";
+import { noTelemetry } from "../../scripts/tools.mjs";
 import { npmPack } from "../support/npm-pack.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -168,35 +166,7 @@ function linkDependencies(owner: string, from: string, modules: string): void {
   }
 }
 
-/**
- * Installs a tool from the npm registry into the user's cache, once for each version of its pins.
- * Install scripts stay off, because some download from other hosts.
- *
- * @returns the folder that has its node_modules
- */
+/** @returns the folder that has the node_modules of a tool in tools/ */
 export function installTool(name: string): string {
-  const pins = join(root, "test", "runtimes", "tools", name);
-  const hash = createHash("sha256");
-  for (const file of readdirSync(pins).sort()) hash.update(readFileSync(join(pins, file)));
-  const folder = join(cacheFolder(), "runtimes", `${name}-${hash.digest("hex").slice(0, 12)}`);
-  if (existsSync(folder)) return folder;
-
-  // The rename publishes a complete installation, even if two tests install the same tool.
-  mkdirSync(dirname(folder), { recursive: true });
-  const staged = mkdtempSync(`${folder}-`);
-  try {
-    cpSync(pins, staged, { recursive: true });
-    const flags = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
-    execFileSync("npm", ["ci", "--prefix", staged, ...flags], {
-      cwd: staged,
-      env: { ...process.env, ...noTelemetry },
-      stdio: ["ignore", "ignore", "inherit"],
-    });
-    renameSync(staged, folder);
-  } catch (error) {
-    if (!existsSync(folder)) throw error;
-  } finally {
-    rmSync(staged, { recursive: true, force: true });
-  }
-  return folder;
+  return installPinned(name, join(root, "test", "runtimes", "tools", name));
 }

@@ -75,6 +75,7 @@ describe("a release", () => {
       `client-${version}.tgz`,
       `image-${version}-amd64.tar`,
       `image-${version}-arm64.tar`,
+      `manual-${version}.tgz`,
       `testing-${version}.tgz`,
     ];
     const verified = await at.run("cd release; sha256sum -c SHA256SUMS");
