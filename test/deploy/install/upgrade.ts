@@ -6,7 +6,8 @@
  * earlier one, and from this one again. Then the cluster gets the newest format and a lock.
  * Meanwhile programs with the earlier client library and with this one read and write at every
  * datacenter: no request may fail, no acknowledged write may be lost, and `epoxy verify` must find
- * no difference.
+ * no difference. From 0.2.0 on, both libraries also hold and await ordered locks. From 0.5.0 on, a
+ * datacenter joins and leaves under each build, and its addition begins before each upgrade.
  */
 
 import assert from "node:assert/strict";
@@ -17,14 +18,16 @@ import { delimiter, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { createClient } from "../../../epoxy-client/src/client.ts";
+import { type Client, createClient } from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { findRedis, findTemporal } from "../../../scripts/tools.mjs";
 import { bodyOf } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { builtAt, clientOf } from "./releases.ts";
+import { builtAt, clientOf, isAtLeast } from "./releases.ts";
+import { startLocks } from "./upgrade-locks.ts";
+import { beginAddition, untilCoordinatorResponds } from "./upgrade-members.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 /** What an installed package has, beside those that it depends on. */
@@ -37,13 +40,14 @@ const learners = Array.from({ length: Number(learnerCount ?? 0) }, (_, i) => vot
 const datacenters = [...voters, ...learners];
 const folder = mkdtempSync(join(tmpdir(), "epoxy-upgrade-"));
 const place = join(folder, "installed");
+const program = join(place, "cli", "epoxy.mjs");
 let cluster: TestCluster | null = null;
 try {
   const earlier = builtAt(commit);
   if (commit === "cb59a565") await assertModulesDoNotMix(earlier);
   install(earlier);
   cluster = await startCluster({
-    program: join(place, "cli", "epoxy.mjs"),
+    program,
     data: join(folder, "data"),
     store,
     servers: servers && Number(servers),
@@ -51,16 +55,33 @@ try {
     env: withRedisOnPath(),
   });
   for (const learner of learners) await untilReady(cluster, learner, 1);
-  const load = startLoad(cluster, [createClient, (await import(clientOf(earlier))).createClient]);
+  const libraries = [createClient, (await import(clientOf(earlier))).createClient];
+  const load = startLoad(cluster, libraries);
+  const locks = isAtLeast(commit, "35da3269") ? await startLocks(load.clients) : null;
+  await locks?.progress();
+  let lastId = datacenters.length;
+  const changesMembers = isAtLeast(commit, "88728a75");
+  const begin = () => (changesMembers ? beginAddition(cluster, program, ++lastId) : null);
   // The learners are upgraded last, and then first, since an operator may choose either order.
   for (const [name, from, order] of [
     ["this build", root, datacenters],
     [commit, earlier, datacenters],
     ["this build", root, [...learners, ...voters]],
   ] as const) {
+    const isRollback = from === earlier;
+    // A rollback finds the coordinator busy in the runs with learners, and idle in the others.
+    let finishAddition = isRollback && learners.length === 0 ? null : await begin();
     install(from);
-    for (const datacenter of order) await restart(cluster, datacenter, load.answered);
+    for (const datacenter of order) {
+      await restart(cluster, datacenter, load.answered);
+      await locks?.progress();
+    }
     console.log(`all processes are of ${name}: ${load.answered()} requests so far`);
+    if (isRollback && finishAddition === null && changesMembers)
+      await untilCoordinatorResponds(cluster);
+    finishAddition ??= await begin();
+    await finishAddition?.({ isRollback });
+    await locks?.progress();
   }
   const { api } = cluster;
   await eventually("the cluster has the newest format", hangTimeoutMs, async () => {
@@ -75,6 +96,8 @@ try {
   const client = createClient({ endpoints: [api(2).url] });
   await client.lock("a lock", {}, async ({ isSure }) => assert.ok(isSure()));
   await client.close();
+  await locks?.progress();
+  const turns = (await locks?.stop()) ?? 0;
   const written = await load.stop();
   for (const [key, value] of written)
     for (const datacenter of datacenters)
@@ -90,7 +113,7 @@ try {
       `the list at dc-${datacenter}`,
     );
   }
-  const verify = [join(place, "cli", "epoxy.mjs"), "verify", "--api", api(1).url];
+  const verify = [program, "verify", "--api", api(1).url];
   const { stdout } = await promisify(execFile)(process.execPath, verify);
   assert.deepEqual(
     /records checked in (.*): no differences/.exec(stdout)?.[1].split(", ").sort(),
@@ -99,9 +122,9 @@ try {
   );
   console.log(`epoxy verify: ${stdout.trim()}`);
   console.log(
-    `format ${defaultFormats.newest} and a lock; ${load.answered()} requests succeeded, and none failed`,
+    `format ${defaultFormats.newest} and a lock; ${load.answered()} requests and ${turns} turns at an ordered lock succeeded, and none failed`,
   );
-  reportCounts({ requests: load.answered() });
+  reportCounts({ requests: load.answered(), locks: turns });
 } finally {
   await cluster?.end();
   if (process.env["EPOXY_TEST_KEEP"] === undefined)
@@ -176,6 +199,7 @@ function untilReady({ api }: TestCluster, datacenter: number, server: number) {
  */
 function startLoad({ api }: TestCluster, libraries: readonly (typeof createClient)[]) {
   const written = new Map<string, string>();
+  const clients: Client[] = [];
   let responded = 0;
   let isOver = false;
   const programs = datacenters.flatMap((datacenter) =>
@@ -186,6 +210,7 @@ function startLoad({ api }: TestCluster, libraries: readonly (typeof createClien
         readFromLearners: true,
       };
       const client = create({ endpoints, timeoutMs: 20_000, triesMax: 50, ...atLearner });
+      clients.push(client);
       for (let i = 0; !isOver; i++, responded++) {
         const key = `upgrade/${datacenter}/${library}/${i % keysEach}`;
         if (i % 3 === 2) await client.get(key);
@@ -205,6 +230,7 @@ function startLoad({ api }: TestCluster, libraries: readonly (typeof createClien
   // `stop` reports what failed.
   all.catch(() => undefined);
   return {
+    clients,
     answered: () => responded,
     async stop(): Promise<ReadonlyMap<string, string>> {
       isOver = true;
