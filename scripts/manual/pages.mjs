@@ -45,7 +45,9 @@ export function siteSources() {
     }
     const text = path.endsWith(".md") ? adaptPage(path, paths) : pageAbout(path);
     // The specification and the source would crowd the manual out of the search results.
-    const head = listed.includes(path) ? "" : "---\nsearch: false\nnext: false\n---\n";
+    // After an unlisted page, VitePress offers the first page, which suits only the contents.
+    const next = path === CONTENTS ? "" : "next: false\n";
+    const head = listed.includes(path) ? "" : `---\nsearch: false\n${next}---\n`;
     sources.set(`${routeOf(path)}.md`, head + text);
   }
   return sources;

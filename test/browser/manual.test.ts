@@ -95,6 +95,14 @@ test("the navigation is the table of contents", { skip: noBrowser }, async () =>
     await page.$$eval("#VPSidebarNav a", (links) => links.map(({ textContent }) => textContent)),
     listed.map(({ title }) => title),
   );
+  assert.equal(await page.$eval("a.next .title", (next) => next.textContent), listed[0].title);
+});
+
+test("a page that does not exist leads back to the manual", { skip: noBrowser }, async () => {
+  const address = `${origin}/docs/missing.html`;
+  assert.equal((await fetch(address)).status, 404);
+  const { until } = await openPage(browser, address);
+  await until("the link to the start", `document.querySelector('.NotFound a[href="/"]')`);
 });
 
 test("code is shown as it is written, without the tests' annotations", {
@@ -164,8 +172,13 @@ test("a release's archive is served as the guide says", {
   await lookUpCode(await openPage(browser, address));
 });
 
-test("a wrong port is refused before the build", () => {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [command, "--port", "http"]);
-  assert.deepEqual([status, `${stdout}`], [1, ""]);
-  assert.match(`${stderr}`, /--port must be a number from 0 to 65535, not "http"/);
+test("a wrong or occupied port is refused before the build", () => {
+  for (const [port, message] of [
+    ["http", /--port must be a number from 0 to 65535, not "http"/],
+    [new URL(origin).port, /cannot listen on port \d+, so choose another with --port/],
+  ]) {
+    const { status, stdout, stderr } = spawnSync(process.execPath, [command, "--port", port]);
+    assert.deepEqual([status, `${stdout}`], [1, ""]);
+    assert.match(`${stderr}`, message);
+  }
 });
