@@ -41,6 +41,9 @@ test("the clients, the command and the gateway keep their locks and watches, and
   });
   const consul = (method: string, path: string, body?: string) =>
     fetch(`http://${gateway}/v1/${path}`, { method, body, headers: { "x-consul-token": token } });
+  // The gateway skips a write of an equal value, so a watch that opens late needs a new one.
+  let writes = 0;
+  const change = (key: string, text: string) => consul("PUT", `kv/${key}`, `${text} ${writes++}`);
   await eventually("the server is ready", hangTimeoutMs, async () => {
     assert.equal(server.child.exitCode, null, server.output.stderr);
     return (await fetch(`${url}/readyz`)).ok;
@@ -62,7 +65,7 @@ test("the clients, the command and the gateway keep their locks and watches, and
   );
   await until("the job runs", () => lockCommand.output.stdout.includes("began"));
   await eventually("the gateway and the command watch", hangTimeoutMs, async () => {
-    const { ok } = await consul("PUT", "kv/watched", "ready");
+    const { ok } = await change("watched", "ready");
     return ok && watchCommand.output.stdout.includes("ready");
   });
   const session = (await (await consul("PUT", "session/create", '{"TTL":"60s"}')).json()).ID;
@@ -95,7 +98,7 @@ test("the clients, the command and the gateway keep their locks and watches, and
     assert.equal(await put.exited, 0, put.output.stderr);
     await until("a watch that began with the new token opens", async () => {
       assert.equal(newWatch.child.exitCode, null, newWatch.output.stderr);
-      await consul("PUT", "kv/late", value);
+      await change("late", value);
       return newWatch.output.stdout.includes(value);
     });
     await until("every watch yields the change", () =>
@@ -111,7 +114,7 @@ test("the clients, the command and the gateway keep their locks and watches, and
   for (const { driver, lock, watch } of clients) {
     const seen = watch.events.map(({ event, value }) => value ?? event);
     assert.deepEqual(
-      seen.filter((value) => value !== "ready"),
+      seen.filter((value) => !value.startsWith("ready")),
       ["gap", ...rotations],
     );
     assert.ok((await lock.isValid()) && lock.events.length === 0, driver.language);
