@@ -75,7 +75,7 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
     const workloads = new Set(
       runs.filter(({ round }) => round === 0).map(({ workload }) => workload),
     );
-    assert.equal(workloads.size, candidate === "etcd" ? 21 : 26);
+    assert.equal(workloads.size, candidate === "etcd" ? 22 : 27);
     assert.equal(
       runs.find(({ round, workload }) => round === "warm-up" && workload === "write-64")?.requests,
       100,
@@ -104,10 +104,10 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   assert.equal(syncs.length, hasDisks ? 16 : 0);
   assert.ok(syncs.every(({ p50Ms, configuredMs }) => p50Ms >= configuredMs));
   assert.doesNotMatch(results.incidents.join(), /SIGKILL/);
-  // Three servers after each turn, and a turn for each of etcd's eleven workloads on one machine.
+  // Three servers after each turn, and a turn for each of etcd's twelve workloads on one machine.
   assert.deepEqual(
     results.usage?.map(({ serverMiB }) => serverMiB.filter((each) => each > 0).length),
-    [33, 33],
+    [36, 36],
   );
 
   assert.deepEqual(
