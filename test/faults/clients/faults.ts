@@ -6,13 +6,18 @@ import type { TortureCluster } from "../torture/cluster.ts";
 import type { Ending } from "./driver.ts";
 
 export type ClientProxy = FaultyProxy & { setListening(isListening: boolean): Promise<unknown> };
-type Inject = (cluster: TortureCluster, proxies: readonly ClientProxy[]) => unknown;
+/** Chooses among requests, which are given as `METHOD /path`. */
+export type Requests = (name: string) => boolean;
+type Inject = (cluster: TortureCluster, proxies: readonly ClientProxy[], to?: Requests) => unknown;
+
+export const isNotGet: Requests = (name) => !name.startsWith("GET");
+export const isWrite: Requests = (name) => /^(PUT|POST \/v1\/proposals)/.test(name);
 
 /** The probes and watches still succeed, so the clients keep returning to the damaged path. */
 const damage =
   (fault: Fault): Inject =>
-  (_, proxies) => {
-    for (const proxy of proxies) proxy.fault = (name) => (name.startsWith("GET") ? "none" : fault);
+  (_, proxies, isDamaged = isNotGet) => {
+    for (const proxy of proxies) proxy.fault = (name) => (isDamaged(name) ? fault : "none");
   };
 
 export const faults = {

@@ -16,7 +16,15 @@ import {
   type Language,
   languages,
 } from "./driver.ts";
-import { type ClientProxy, faults, heal, startProxy } from "./faults.ts";
+import {
+  type ClientProxy,
+  faults,
+  heal,
+  isNotGet,
+  isWrite,
+  type Requests,
+  startProxy,
+} from "./faults.ts";
 import { adminApi, type Issuer, startIssuer } from "./identities.ts";
 import { type LockObserver, observeLocks } from "./locks.ts";
 import { checkHoldings, checkOrder, checkWatch } from "./verdict.ts";
@@ -202,12 +210,11 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
         ),
       ),
     );
-  const untilWritesArrive = (what: string) => {
+  const untilArrive = (what: string, requests: Requests) => {
     const before = clients.map(({ proxy }) => proxy.seen.length);
-    const isWrite = (name: string) => /^(PUT|POST \/v1\/proposals)/.test(name);
     return untilEach(
       what,
-      ({ proxy }, i) => proxy.seen.slice(before[i]).filter(isWrite).length >= 3,
+      ({ proxy }, i) => proxy.seen.slice(before[i]).filter(requests).length >= 3,
     );
   };
   const addsOf = ({ driver }: Client) =>
@@ -232,6 +239,7 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
 
   const fromMs = performance.now();
   await faults[fault](cluster, proxies);
+  const isDamage = fault.endsWith("responses");
   const failure = ["stopped", "partitioned"].includes(fault) ? "fail" : "info";
   const before = history.operations.length;
   await Promise.all([
@@ -255,12 +263,17 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
           history.holdings.some(({ holder, calledMs }) => holder === name && calledMs > fromMs),
         ).catch((error) => run.violations.push(error.message)),
       ),
-    fault.endsWith("responses") && untilWritesArrive("writes meet the fault"),
+    isDamage && untilArrive("calls meet the fault", isNotGet),
   ]);
+  if (isDamage) {
+    // A client leaves again after its first lost response, which may always be that of a read.
+    await faults[fault](cluster, proxies, isWrite);
+    await untilArrive("writes meet the fault", isWrite);
+  }
   await heal(cluster, proxies);
   await untilServing(adminApi(cluster, 1));
   const healedMs = performance.now();
-  const backMs = await untilWritesArrive("writes return to the first datacenter");
+  const backMs = await untilArrive("writes return to the first datacenter", isWrite);
   await untilProgress("after the fault");
 
   const toMs = performance.now();
