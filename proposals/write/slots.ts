@@ -31,11 +31,11 @@ export type Slots = {
   /** A slot that this process holds. Null if it holds none, and must `take` one. */
   nextHeld(): UsableSlot | null;
   /**
-   * The next slot, and as many more as this process used in the last tenth of a second. So a busy
-   * process does not race the other processes of its replica for each slot. An idle process holds
-   * none, because the other replicas must recover each unused slot as a Nop.
+   * The next slot. A block has as many as this process used in the last tenth of a second, so a
+   * busy process does not race the other processes of its replica for each slot. An idle process
+   * holds none, because the other replicas must recover each unused slot as a Nop.
    */
-  take(tx: Transaction): UsableSlot;
+  take(tx: Transaction, size: "one" | "block"): UsableSlot;
   /** Returns an unused slot from `nextHeld`. */
   putBack(unused: UsableSlot): void;
   /** Called once the instance in the slot is durable. */
@@ -69,10 +69,10 @@ export function createSlots({
         ? null
         : { id: instanceId(replica.self, next), epoch: heldEpoch, write: null, more: [] };
     },
-    take(tx) {
+    take(tx, size) {
       const sinceMs = clock.monotonicMs() - 100;
       while (usedMs.length > 0 && (usedMs[0] as number) < sinceMs) usedMs.shift();
-      const count = Math.max(1, Math.min(limits.slotBlock, usedMs.length));
+      const count = size === "one" ? 1 : Math.max(1, Math.min(limits.slotBlock, usedMs.length));
       const replica = tx.get("replica", "");
       assert(replica !== null, "a slot was requested without an identity");
       // Every slot up to the executed prefix is decided, whichever process used it.

@@ -186,7 +186,9 @@ async function submitOnce(
       const { epoch } = tx.get("replica", "") ?? {};
       if (held !== null && held.epoch !== epoch) return { kind: "slotTaken" } as const;
       if (ctx.identity.replica?.epoch !== epoch) return { kind: "otherEpoch" } as const;
-      const slot = held ?? owner.slots.take(tx);
+      // The groups that a batch leaves out are submitted at once, so each would take a block of its
+      // own (PROPOSAL 9a).
+      const slot = held ?? owner.slots.take(tx, contended === "keep" ? "one" : "block");
       const { id } = slot;
       const everything = payloadOf(present);
       tx.need(() => touchedBy(id, everything));

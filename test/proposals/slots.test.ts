@@ -82,4 +82,21 @@ describe("slots", () => {
     assert.ok(slotOf(after.instance) > slotOf(next), instanceName(after.instance));
     assert.equal(await cluster.read(3, "a"), "1");
   });
+
+  test("a batch that is split by contended keys takes one block, not one for each part", async (t) => {
+    const cluster = await formed(t);
+    const write = async (key: string) => slotOf((await cluster.propose(1, set(key, "v"))).instance);
+    cluster.intercept(({ request }) => (request.kind === "preAccept" ? 100 : "deliver"));
+    // These make the process busy. Their instances stay undecided, so their keys are contended.
+    const keys = Array.from({ length: 100 }, (_, i) => `k${i}`);
+    const writes = [];
+    for (let i = 0; i < keys.length; i += 10) {
+      writes.push(...keys.slice(i, i + 10).map(write));
+      await virtualClock.sleep(8);
+    }
+    const used = new Set(await Promise.all([...writes, ...keys.map(write)]));
+    assert.ok(used.size > keys.length, `${used.size} instances`);
+    const unused = Math.max(...used) - Math.min(...used) + 1 - used.size;
+    assert.ok(unused <= 10, `${unused} unused slots among ${used.size} instances`);
+  });
 });
