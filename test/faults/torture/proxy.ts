@@ -14,7 +14,7 @@ import {
 } from "node:http";
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { PeerRequest } from "../../../protocol/messages.ts";
+import type { PeerRequest, RequestHeader } from "../../../protocol/messages.ts";
 import { decodeRequest, LATEST_VERSION } from "../../../protocol/wire/versioned.ts";
 import { createLimitedLink, type LimitedLink } from "../../../sim/bandwidth.ts";
 import type { Rng } from "../../../sim/random.ts";
@@ -97,6 +97,9 @@ export function createLinks(): Links {
     { readonly faultProfile: FaultProfile; readonly rng: Rng | null }
   >();
   const targets = new Map<number, () => number[]>();
+  /** A datacenter that rejoins gets a new replica id, which the requests to its relay name. */
+  const datacenters = new Map<number, number>();
+  const datacenterOf = (replica: number) => datacenters.get(replica) ?? replica;
   const servers: Server[] = [];
   const agent = new Agent({ keepAlive: true });
   const kept: Message[] = [];
@@ -166,7 +169,9 @@ export function createLinks(): Links {
   async function relay(message: Message, response: ServerResponse): Promise<void> {
     onMessage(message.body);
     const { to } = message;
-    const from = senderOf(message);
+    const header = headerOf(message);
+    if (header.to !== 0) datacenters.set(header.to, to);
+    const from = datacenterOf(header.from);
     const { faultProfile, rng } = of(from, to);
     if (faultProfile.blocked === "refused") return void response.destroy();
     if (rng?.chance(faultProfile.replay) === true && kept.length < keptMax) kept.push(message);
@@ -272,7 +277,13 @@ export function createLinks(): Links {
       server.on("upgrade", (incoming, near) => {
         if ([...weathers.values()].some(({ rng }) => rng !== null)) near.destroy();
         else
-          relayStream(incoming, near, { to: datacenter, ports: forStream(), deliver, onMessage });
+          relayStream(incoming, near, {
+            to: datacenter,
+            ports: forStream(),
+            datacenterOf,
+            deliver,
+            onMessage,
+          });
       });
       servers.push(server);
       await new Promise<void>((resolve, reject) => {
@@ -305,12 +316,12 @@ function takingTurns(ports: readonly number[]): () => number[] {
   };
 }
 
-/** Returns 0 for a joining replica without an id, and for a malformed message. */
-function senderOf({ path, body }: Message): number {
+/** The id is 0 for a joining replica without one, and in a malformed message. */
+function headerOf({ path, body }: Message): Pick<RequestHeader, "from" | "to"> {
   try {
-    return decodeRequest(Number(/^\/v(\d+)\//.exec(path)?.[1] ?? 0), body).header.from;
+    return decodeRequest(Number(/^\/v(\d+)\//.exec(path)?.[1] ?? 0), body).header;
   } catch {
-    return 0;
+    return { from: 0, to: 0 };
   }
 }
 

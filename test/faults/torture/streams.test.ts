@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { PeerRequest } from "../../../protocol/messages.ts";
-import type { Epoch } from "../../../protocol/types.ts";
+import type { Epoch, ReplicaId } from "../../../protocol/types.ts";
+import { encodeRequest, LATEST_VERSION } from "../../../protocol/wire/versioned.ts";
 import { createRng } from "../../../sim/random.ts";
-import { pair, two } from "../../server/peer-pair.ts";
+import { header, pair, two } from "../../server/peer-pair.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/wait.ts";
 import { createLinks } from "./proxy.ts";
@@ -42,7 +43,19 @@ test("streams pass through, close on a partition, and fall back to single messag
     links.heal();
     await until("streamed");
   }
-  links.set(1, 2, { delayMs: [1, 2] }, createRng("weather"));
+  // Replica 1 turns out to be at datacenter 3, as after a rejoin.
+  const third = await freePort();
+  await links.open(3, third, port);
+  await fetch(`http://127.0.0.1:${third}/v${LATEST_VERSION}/epoxy/message`, {
+    method: "POST",
+    body: encodeRequest(LATEST_VERSION, { header: header(1 as ReplicaId), requests: [small] }),
+  });
+  links.partition(1, 2, "refused");
+  await until("streamed");
+  links.partition(3, 2);
+  for (let i = 0; i < 5; i++) assert.equal(await send(), "lost");
+  links.heal();
+  links.set(3, 2, { delayMs: [1, 2] }, createRng("weather"));
   await until("posted");
   for (let i = 0; i < 5; i++) assert.equal(await send(), "posted");
 });

@@ -16,6 +16,7 @@ export type Carry = (from: number, to: number, bytes: number, sender: Duplex) =>
 type Target = {
   readonly to: number;
   readonly ports: readonly number[];
+  readonly datacenterOf: (replica: number) => number;
   readonly deliver: Carry;
   readonly onMessage: (body: Buffer) => void;
 };
@@ -34,7 +35,7 @@ export function isRefused(error: NodeJS.ErrnoException): boolean {
 export function relayStream(
   incoming: IncomingMessage,
   near: Duplex,
-  { to, ports: [port, ...others], deliver, onMessage }: Target,
+  { to, ports: [port, ...others], datacenterOf, deliver, onMessage }: Target,
 ): void {
   const { method = "POST", url = "/", headers } = incoming;
   const outgoing = request({ host: "127.0.0.1", port, method, path: url, headers });
@@ -46,7 +47,7 @@ export function relayStream(
   for (const event of ["error", "close"]) near.on(event, end);
   outgoing.on("error", (error) => {
     if (isRefused(error) && others.length > 0 && !near.destroyed)
-      relayStream(incoming, near, { to, ports: others, deliver, onMessage });
+      relayStream(incoming, near, { to, ports: others, datacenterOf, deliver, onMessage });
     else end();
   });
   outgoing.once("response", end);
@@ -62,7 +63,7 @@ export function relayStream(
       // be closed.
       source.once("end", () => void before.then(end));
       source.on("data", (chunk: Buffer) => {
-        if (source === near && from === 0) from = senderOf(chunk);
+        if (source === near && from === 0) from = datacenterOf(senderOf(chunk));
         before = before.then(async () => {
           const delivery = isStill ? "lost" : await deliver(...ends(), chunk.length, near);
           if (delivery === "cut") end();
