@@ -6,7 +6,7 @@
 import { type Backoff, backoffMs } from "../../lib/retry/backoff.ts";
 import { isStorageFull } from "../../protocol/errors.ts";
 import type { ReplicaId, ResyncTransfer } from "../../protocol/types.ts";
-import type { Context } from "../core/context.ts";
+import { type Context, suspected } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { roundTripMs } from "../core/round-trips.ts";
 import { hasStatus } from "../core/status.ts";
@@ -156,6 +156,7 @@ async function transfer(
   const { learner, startMs } = driver;
   let failingSinceMs: number | null = null;
   for (let cursor = from; !ctx.stop.signal.aborted; ) {
+    const askedMs = ctx.clock.monotonicMs();
     try {
       const page = await learner.learnPage({ source, cursor });
       if (page.problem !== undefined) return { kind: "failed", problem: page.problem };
@@ -170,7 +171,8 @@ async function transfer(
       // Without another source to start from, discarding the pages gains nothing.
       if (peersAhead(ctx, discarded).length === 0) break;
       const nowMs = ctx.clock.monotonicMs();
-      failingSinceMs ??= nowMs;
+      // The wait for a source that is down counts, since the cluster may have no quorum meanwhile.
+      failingSinceMs ??= suspected(ctx, source) ? askedMs : nowMs;
       const ranMs = cursor === "" ? 0 : failingSinceMs - startMs;
       if (
         nowMs - failingSinceMs >=

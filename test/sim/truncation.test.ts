@@ -184,6 +184,26 @@ story(
   { replicas: 5, limits: { snapshotPageEntries: 1 } },
 );
 
+story(
+  "step 6: a server that takes a transfer over waits only once for a source that is lost",
+  async (s) => {
+    await s.leaveBehind(3);
+    s.cluster.network.healAll();
+    await s.untilMidTransfer(3);
+    const stored = async () =>
+      (await running(s.datacenter(3))[0].store.read("resync", [""]))[0].transfer;
+    const { source, driver } = await stored();
+    s.isolate(source);
+    s.restart(3);
+    await s.pass(1_000);
+    while ((await stored()).driver === driver) await s.pass(100);
+    await s.pass(s.world.limits.downloadTimeoutMs + 2_000);
+    assert.notEqual((await stored())?.source, source);
+    await s.serves(3, 3 - source);
+  },
+  { limits: { snapshotPageEntries: 1 } },
+);
+
 story("step 7: a resynced voter has the instances that the other survivor lacks", async (s) => {
   await s.leaveBehind(3);
   const end = s.refuse(2, ({ kind }) => /commit/i.test(kind));
