@@ -49,7 +49,7 @@ function toolsOf({ cluster, datacenter, ledger, pass, read, replica, isolate }) 
     return most;
   };
   const until = async (what, isTrue, withinMs = 60_000) => {
-    for (let ms = 0; !isTrue(); ms += 20)
+    for (let ms = 0; !(await isTrue()); ms += 20)
       await (ms < withinMs ? pass(20) : assert.fail(`never: ${what}`));
   };
   return {

@@ -196,7 +196,7 @@ story(
     s.isolate(source);
     s.restart(3);
     await s.pass(1_000);
-    while ((await stored()).driver === driver) await s.pass(100);
+    await s.until("the transfer is taken over", async () => (await stored()).driver !== driver);
     await s.pass(s.world.limits.downloadTimeoutMs + 2_000);
     assert.notEqual((await stored())?.source, source);
     await s.serves(3, 3 - source);
