@@ -2,7 +2,15 @@
  * Plants a mutant in a temporary copy of the sources, so the shipped code needs no switch for it.
  */
 import { randomUUID } from "node:crypto";
-import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -31,7 +39,8 @@ const COPIED = [
   "docs",
   "spec",
   "examples",
-  "ARCHITECTURE.md",
+  // Tests run the examples of any document.
+  ...readdirSync(root).filter((name) => name.endsWith(".md")),
   "package.json",
   "tsconfig.json",
 ];
