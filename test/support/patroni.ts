@@ -112,7 +112,10 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
     let roles = [];
     await waitFor("Patroni has a primary, and its standby if any", async () => {
       roles = [await findNode(nodes, "primary"), await findNode(nodes, "synchronous")];
-      return roles.slice(0, size).every((node) => node !== undefined);
+      if (roles.slice(0, size).includes(undefined)) return false;
+      // A node passes the primary's check once it has the leader key, before it is promoted.
+      const { state, role } = await statusOf(roles[0]);
+      return state === "running" && role === "primary";
     });
     return { primary: roles[0], standby: roles[1] };
   };
@@ -156,10 +159,13 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
       processes.start(primary.name);
       await settled();
     },
-    timeline: async () =>
-      (await (await fetch(`http://${(await settled()).primary.api}/patroni`)).json()).timeline,
+    timeline: async () => (await statusOf((await settled()).primary)).timeline,
     stop,
   };
+}
+
+async function statusOf(node: Node) {
+  return (await fetch(`http://${node.api}/patroni`)).json();
 }
 
 /** The node that passes one of Patroni's health checks for load balancers. */
