@@ -17,7 +17,9 @@ export function writeResults(file: string, results: Results): void {
 export function readResults(file: string): Results {
   try {
     const results = JSON.parse(readFileSync(file, "utf8")) as Results | null;
-    if (results?.format === 1 && Array.isArray(results.runs)) return results;
+    const lists = [results?.runs, results?.roundTrips, results?.incidents];
+    if (results?.format === 1 && results.warmUp && results.versions && lists.every(Array.isArray))
+      return results;
     throw new Error("it was not written by this benchmark");
   } catch (error) {
     throw new CommandError(`cannot read results from ${file}: ${messageOf(error)}`);

@@ -106,9 +106,13 @@ function openResults(given: string): string {
       refuse(
         `The records and logs in ${dirname(path)} would change the working tree. Give --results a file outside it, or in .epoxy/.`,
       );
+    // A report from a mistyped path would erase the table.
+    if (options.results !== undefined && Number(options.minutes) === 0) statSync(path);
     mkdirSync(dirname(path), { recursive: true });
     appendFileSync(path, "");
-    readRecords(path);
+    // An editor may have dropped the last newline, and the next record needs a line of its own.
+    if (readRecords(path).length > 0 && !readFileSync(path, "utf8").endsWith("\n"))
+      appendFileSync(path, "\n");
   } catch (error) {
     refuse(`Cannot keep the records in ${path}: ${error.message}. Give --results another file.`);
   }

@@ -34,7 +34,7 @@ export function readRecords(file: string): RunRecord[] {
     if (line.trim() === "") return [];
     try {
       const record = JSON.parse(line);
-      if (typeof record.verdict === "string") return [record];
+      if (typeof record.verdict === "string" && record.counts instanceof Object) return [record];
     } catch {
       // The error below names the line, which that of the parser does not.
     }

@@ -122,8 +122,11 @@ function reportOf(t, ...verdicts) {
   );
   writeFileSync(results, records.map((each) => JSON.stringify(each)).join("\n"));
   const words = "--import tsx test/release/main.ts --step audit --minutes 0 --results".split(" ");
-  return (...more) =>
-    spawnSync(process.execPath, [...words, results, ...more], { cwd: repository }).status;
+  return (...more) => {
+    const ended = spawnSync(process.execPath, [...words, results, ...more], { cwd: repository });
+    assert.match(readFileSync(results, "utf8"), /}\n$/, "the next record would share a line");
+    return ended.status;
+  };
 }
 
 test("an earlier pass does not make an unfinished repetition succeed, and one step leaves the page alone", (t) => {
@@ -144,12 +147,13 @@ test("a bad option is refused before any work, with its value and a remedy", (t)
   const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const other = join(folder, "other.json");
-  writeFileSync(other, "{}\n");
+  writeFileSync(other, '{"verdict":"passed"}\n');
   for (const [option, message] of [
     [`--results=${folder}`, /-release-\w+ is a folder\. Give --results a file, such as .*\.jsonl/],
     [`--results=${folder}/new/`, /new is a folder/],
     [`--results=${other}`, /other\.json: its line 1 is not a record.*Give --results another/],
     [`--results=${other}/records`, /Cannot keep the records in .*other\.json\/records: E/],
+    [`--results=${folder}/typo/records`, /typo\/records: ENOENT.*Give --results another/],
     ["--results=test/records.jsonl", /test would change the working tree\. Give --results/],
     ["--minutes=", /--minutes takes a number from 0, not ""/],
     ["--from=1.5", /--from takes a whole number .*, not "1\.5"/],

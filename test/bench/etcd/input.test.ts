@@ -93,8 +93,10 @@ test("the charts are redrawn from the JSON file, and other files are refused", (
     file.replace(".json", "-loss.svg"),
     file.replace(".json", "-kill.svg"),
   ]);
-  writeFileSync(file, "{}");
-  assert.throws(() => readResults(file), /it was not written by this benchmark/);
+  for (const other of ["{}", '{"format":1,"runs":[]}']) {
+    writeFileSync(file, other);
+    assert.throws(() => readResults(file), /it was not written by this benchmark/);
+  }
 });
 
 test("another version than etcd 3.6 is refused in ETCD, and skipped on PATH", (t) => {
