@@ -147,11 +147,14 @@ test("a bad option is refused before any work, with its value and a remedy", (t)
   const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const other = join(folder, "other.json");
-  writeFileSync(other, '{"verdict":"passed"}\n');
+  writeFileSync(other, "{}\n");
+  const partial = join(folder, "partial.json");
+  writeFileSync(partial, '{"verdict":"passed"}\n');
   for (const [option, message] of [
     [`--results=${folder}`, /-release-\w+ is a folder\. Give --results a file, such as .*\.jsonl/],
     [`--results=${folder}/new/`, /new is a folder/],
     [`--results=${other}`, /other\.json: its line 1 is not a record.*Give --results another/],
+    [`--results=${partial}`, /partial\.json: its line 1 is not a record/],
     [`--results=${other}/records`, /Cannot keep the records in .*other\.json\/records: E/],
     [`--results=${folder}/typo/records`, /typo\/records: ENOENT.*Give --results another/],
     ["--results=test/records.jsonl", /test would change the working tree\. Give --results/],
@@ -163,7 +166,7 @@ test("a bad option is refused before any work, with its value and a remedy", (t)
     assert.match(`${ended.stderr}`, message);
     assert.deepEqual([ended.status, `${ended.stdout}`], [2, ""]);
   }
-  assert.deepEqual(readdirSync(folder), ["other.json"]);
+  assert.deepEqual(readdirSync(folder).sort(), ["other.json", "partial.json"]);
 });
 
 test("every case of the fault campaign runs once with a single build, except the soaks", () => {
