@@ -43,6 +43,8 @@ test("the loss of a region has a short warm-up only when it runs alone", () => {
 
 test("the stored results still print", () => {
   const headings = {
+    machine: ["One machine", "Cold"],
+    contention: ["A contended lock"],
     "three-regions": ["Three regions", "Epoxy's servers"],
     "five-regions": ["Five regions"],
     faults: ["A fault"],
