@@ -34,7 +34,8 @@ const recordsKept = Math.round(rate * 2.1 * 3_600);
 const changesKept = Math.min(rate * 24 * 3_600, fixedLimits.changesKept);
 const together = 250;
 const noLog = { debug() {}, info() {}, warn() {}, error() {} };
-const value = randomBytes(200);
+/** Values differ, because Redis would compress equal ones when it rewrites its log. */
+const value = () => randomBytes(200);
 const instanceOf = (i: number) => instanceId(1 as ReplicaId, (1e9 + i) as Slot);
 const nameOf = (i: number) => createHash("sha256").update(`${i}`).digest("hex").slice(0, 16) as Key;
 const MB = 1e6;
@@ -84,7 +85,7 @@ try {
     id: nameOf(i),
     record: { value: bytes, version },
   });
-  await fill(store, url, "keys", keys, (tx, i) => tx.put(put(i, 1, value)));
+  await fill(store, url, "keys", keys, (tx, i) => tx.put(put(i, 1, value())));
   await fill(store, url, "deleted keys", keys, (tx, i) => tx.put(put(keys + i, 2, null)));
   const requests = createRequestKeys(systemRuntime);
   requests.syncTime({ "epoxy-time": `${Math.floor(Date.now() / 1_000)}` });
@@ -99,7 +100,7 @@ try {
     tx.put({ kind: "idempotency", id: requests.make(), record });
   });
   await fill(store, url, "changes for watchers and learners", changesKept, (tx, i) =>
-    tx.append({ instance: instanceOf(i), writes: [put(i % keys, 2, value)] }),
+    tx.append({ instance: instanceOf(i), writes: [put(i % keys, 2, value())] }),
   );
   await store.close();
 
