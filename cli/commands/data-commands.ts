@@ -2,9 +2,9 @@
  * The commands about keys: their names, arguments and help. The code of each is in its own file,
  * which is loaded when it runs.
  */
-import { type Command, InvalidArgumentError, Option } from "commander";
-import { entryFormats } from "../../lib/input/entry-formats.ts";
+import { type Command, Option } from "commander";
 import { collect, withClientOptions } from "../client-options.ts";
+import { keepHeaderOption, registerExportAndImport } from "./import-commands.ts";
 import { WatchCommand } from "./watch-arguments.ts";
 
 /**
@@ -18,12 +18,6 @@ function withKey(command: Command): Command {
   );
 }
 
-function onePrefix(prefix: string, earlier: string | undefined): string {
-  if (earlier !== undefined)
-    throw new InvalidArgumentError("The option is given twice: run one import for each prefix.");
-  return prefix;
-}
-
 /** The help of `--base64` for commands that take a prefix and show keys. */
 const keysInBase64 =
   "show keys in base64, as every command takes them with --base64; the prefix is given in base64 too";
@@ -35,12 +29,6 @@ function maxAgeOption(): Option {
   const help =
     "accept a result that is at most this stale, which usually saves the round trip to other datacenters";
   return new Option("--max-age <duration>", help).conflicts("read");
-}
-
-/** The write depends on a read, so a retry would not repeat the commands of an idempotency key. */
-function keepHeaderOption(...conflicts: string[]): Option {
-  const help = "change only the value, and keep the key's Consul flags and the holder of its lock";
-  return new Option("--keep-consul-header", help).conflicts([...conflicts, "idempotencyKey"]);
 }
 
 /** Without `--prefix`, `get` needs a key and takes none of the options of a list. */
@@ -360,99 +348,4 @@ function registerWatch(program: Command): void {
       "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ --initial -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
     )
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
-}
-
-function registerExportAndImport(program: Command): void {
-  withClientOptions(program.command("export [prefix]"))
-    .description("write the keys with this prefix as lines of JSON")
-    .option(
-      "--verifiable",
-      "add a header and a trailer, by which an import detects a truncated or stale file",
-    )
-    .option("--ttls", "record the time that each key with a TTL has left, so that it is imported")
-    .option(
-      "--snapshot",
-      "read all keys at one position, for watch --after; up to 512 MiB, and linearizable unless --read is local",
-    )
-    .addOption(
-      new Option(
-        "--read <mode>",
-        "use only this mode (default: linearizable, or local with a warning)",
-      ).choices(["linearizable", "local"]),
-    )
-    .option("--base64", "the prefix is given in base64")
-    .addHelpText(
-      "after",
-      "\nExamples:\n  epoxy export > all.jsonl\n  epoxy export config/ --snapshot > config.jsonl\n  epoxy export user/ | gzip > users.jsonl.gz",
-    )
-    .action(async (...all) => (await import("./export.ts")).exportKeys(...all));
-  withClientOptions(program.command("import <source>"))
-    .description(
-      "write the keys of an export of Epoxy, Consul or etcd (- for standard input), of a folder of files, or of a part of a backup",
-    )
-    .option(
-      "--if-absent",
-      "skip keys that already exist; the default with --prefix, --strip-prefix or --only",
-    )
-    .addOption(
-      new Option(
-        "--overwrite",
-        "replace keys that already exist; the default without those three",
-      ).conflicts("ifAbsent"),
-    )
-    .option(
-      "--strict",
-      "exit with 3 if a key that was kept has another value than in the file, or if the file has no keys",
-    )
-    .option(
-      "--prefix <prefix>",
-      "put this text before every key of the source; for a folder, end it with /",
-    )
-    .addOption(
-      new Option(
-        "--strip-prefix <prefix>",
-        "first remove this text from every key of a file, which must begin with it",
-      ).conflicts("only"),
-    )
-    .addOption(keepHeaderOption())
-    .option("--dry-run", "print the difference, and change nothing")
-    .addOption(
-      new Option(
-        "--prune",
-        "delete the keys under --prefix that the source lacks; needs --overwrite",
-      ).conflicts(["only", "allowIncomplete"]),
-    )
-    .option(
-      "--max-deletes <n>",
-      "change nothing, and exit with 3, if --prune would delete more keys than this",
-    )
-    .addOption(
-      new Option(
-        "--strict-source",
-        "change nothing, and exit with 3, if the source may be incomplete, stale or the wrong one",
-      ).conflicts("allowIncomplete"),
-    )
-    .option("--tracked-only", "import only the files of a folder that git tracks")
-    .option("--split", "use several transactions if one would replace too much to be undone")
-    .addOption(
-      new Option("--only <prefix>", "verify a backup, and import its keys with this prefix")
-        .argParser(onePrefix)
-        .conflicts(["format", "allowIncomplete"]),
-    )
-    .option("--base64", "the prefixes are given in base64")
-    .addOption(
-      new Option(
-        "--format <format>",
-        "the file's format (default: recognized by its fields)",
-      ).choices(entryFormats),
-    )
-    .option(
-      "--allow-incomplete",
-      "accept an export that is truncated, or etcd output without values",
-    )
-    .addHelpText(
-      "after",
-      "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import config/ --prefix app/ --overwrite --prune --max-deletes 10 --strict-source\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  epoxy import app.jsonl --strip-prefix app/ --prefix app/ --overwrite --prune\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
-    )
-    .action(async (...all) => (await import("./import.ts")).importKeys(...all));
 }
