@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { root } from "../../../scripts/setup/run.mjs";
 
-/** 0.1.0, a build between it and 0.2.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0 and 0.6.0. */
+/** 0.1.0, a build between it and 0.2.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0, 0.6.0 and 0.7.0. */
 export const releases = [
   "45021fa",
   "c018463",
@@ -15,6 +15,7 @@ export const releases = [
   "cb59a565",
   "88728a75",
   "168659ef",
+  "290e9513",
 ];
 
 /** Whether a commit has what `release` introduced. One that is no release counts as newer. */

@@ -213,7 +213,8 @@ function startLoad({ api }: TestCluster, libraries: readonly (typeof createClien
       clients.push(client);
       for (let i = 0; !isOver; i++, responded++) {
         const key = `upgrade/${datacenter}/${library}/${i % keysEach}`;
-        if (i % 3 === 2) await client.get(key);
+        if (i % 30 === 2) await client.list({ prefix: `upgrade/${datacenter}/` });
+        else if (i % 3 === 2) await client.get(key);
         else if (i % 7 === 3) {
           await client.delete(key);
           written.delete(key);
