@@ -29,7 +29,7 @@ export function withClientOptions(command: Command): Command {
   add("--key-file <file>", "and its key (or EPOXY_KEY_FILE)");
   add("--timeout <duration>", "how long to wait for a response, retries included (default 10s)");
   add("--read-from-learners", "let a learner serve stale reads, which may miss your own writes");
-  add("--write-method <method>", "POST if a proxy resends PUT and DELETE (or EPOXY_WRITE_METHOD)");
+  add("--write-method <method>", "POST, which is the default").hideHelp();
   add("--json", "print the API's response as JSON");
   return command;
 }

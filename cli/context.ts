@@ -215,7 +215,6 @@ export function endpointOptions(options: GlobalOptions): {
   endpoints: readonly string[];
   timeoutMs: number;
   readFromLearners?: true;
-  writeMethod?: "POST";
 } {
   const env = io().env as Environment;
   const given = options.api ?? splitAddresses(unwrapped(env.EPOXY_API ?? ""));
@@ -226,16 +225,15 @@ export function endpointOptions(options: GlobalOptions): {
     options.timeout === undefined
       ? 10_000
       : millisecondsOf("--timeout", options.timeout, 0.001, 60);
-  const writeMethod = options.writeMethod ?? (unwrapped(env.EPOXY_WRITE_METHOD ?? "") || "PUT");
-  if (writeMethod !== "PUT" && writeMethod !== "POST")
+  const writeMethod = options.writeMethod ?? (unwrapped(env.EPOXY_WRITE_METHOD ?? "") || "POST");
+  if (writeMethod !== "POST")
     throw new UsageError(
-      `--write-method and EPOXY_WRITE_METHOD take PUT or POST, not ${JSON.stringify(writeMethod)}`,
+      `--write-method and EPOXY_WRITE_METHOD take only POST, not ${JSON.stringify(writeMethod)}, because a proxy may resend a PUT that was applied: remove the setting`,
     );
   return {
     endpoints,
     timeoutMs,
     ...(options.readFromLearners === true ? { readFromLearners: true } : {}),
-    ...(writeMethod === "POST" ? { writeMethod } : {}),
   };
 }
 

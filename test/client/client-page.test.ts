@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as exported from "../../epoxy-client/src/package.ts";
+import * as exported from "../../epoxy-client/src/client.ts";
 import { spansOf, textOf } from "../support/doc-blocks.ts";
 
 const page = "docs/client.md";

@@ -173,7 +173,7 @@ test("a service account's token from a real Kubernetes API server", {
     const trusting = { ...process.env, SSL_CERT_FILE: join(cwd, "pod/ca.crt") };
 
     await t.test("TypeScript", async () => {
-      const source = join(repository, "epoxy-client/src/package.ts");
+      const source = join(repository, "epoxy-client/src/client.ts");
       const program = `${example("createClient").replace("epoxy-client", source)}
         await client.put("carts/ts", "1");
         await client.close();`;

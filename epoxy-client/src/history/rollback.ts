@@ -51,8 +51,8 @@ export async function rollBack(
   checkOptions("rollback", options, {
     ...callNames,
     ifVersion: true,
-    permanent: true,
-    leased: true,
+    permanent: "boolean",
+    leased: "boolean",
   });
   const key = wireOf(name, "a key");
   const call = callOptionsOf(options);

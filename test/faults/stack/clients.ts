@@ -34,9 +34,8 @@ export function clientFactory(
   let made = 0;
   return (endpoints, ports, options = {}) => {
     const hedge = modes[made++ % modes.length];
-    const writeMethod = made % 2 === 0 ? "POST" : "PUT";
     const { client, transport } = assembleWithTransport(
-      { endpoints, hedge, writeMethod, token, ...options },
+      { endpoints, hedge, token, ...options },
       { ...ports, agent: withSmallPages(countingLearners(ports.agent, count, options), count) },
     );
     const counted =
@@ -46,7 +45,6 @@ export function clientFactory(
         method(...args);
       };
     count(`hedge ${hedge}: clients`);
-    count(`writeMethod ${writeMethod}: clients`);
     transport.hedging.onHedgeWon = counted("won", transport.hedging.onHedgeWon);
     transport.hedging.onHedgeFailed = counted("failed", transport.hedging.onHedgeFailed);
     transport.endpoints.moveTo = counted("followed the winner", transport.endpoints.moveTo);
