@@ -43,8 +43,9 @@ func (c *Client) read(ctx context.Context, key string, o *options, oneRound bool
 	return res.Entries[0].entry(), nil
 }
 
-// List iterates over the keys with a prefix in byte order, and ends after an error. Its pages are
-// local by default, and are no snapshot. It takes [WithPageSize], and [WithRead] or [WithMaxAge].
+// List iterates over the keys with a prefix in byte order, and ends after an error. Each page is
+// a read of its own, by default a linearizable one. It takes [WithPageSize], and [WithRead] or
+// [WithMaxAge].
 func (c *Client) List(ctx context.Context, prefix string, opts ...Option) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		o, err := parseOptions("List", opts, "WithRead", "WithMaxAge", "WithPageSize")
@@ -56,7 +57,7 @@ func (c *Client) List(ctx context.Context, prefix string, opts ...Option) iter.S
 		if o.has("WithMaxAge") {
 			path += fmt.Sprint("&maxAgeMs=", o.maxAge.Milliseconds())
 		} else {
-			path += "&read=" + string(cmp.Or(o.read, Local))
+			path += "&read=" + string(cmp.Or(o.read, Linearizable))
 		}
 		for cursor := ""; ; {
 			page, err := c.call(ctx, &request{

@@ -60,7 +60,7 @@ export function addDeletionsRoute(app: FastifyInstance, deps: AppDeps, admission
       query.key === undefined ? key.startsWith(start) : key === start;
     const withPurged =
       booleanOf(query.purged, "query.purged") && deps.replica.report().purgesTombstones;
-    const read = listModeOf(query.read);
+    const read = listModeOf(query.read ?? "local");
     // No version shows that a purged key has changed since, so a lagging stream must catch up.
     if (withPurged && read === "linearizable") {
       const timeoutMs = timeoutOf(headers);

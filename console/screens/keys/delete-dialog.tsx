@@ -25,7 +25,7 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     for (let cursor: string | null = ""; cursor !== null; ) {
       const page: CountPage = await session.get(
         "/v1/kv",
-        { prefix, cursor, countOnly: "true" },
+        { prefix, cursor, countOnly: "true", read: "linearizable" },
         signal,
       );
       total += page.count;

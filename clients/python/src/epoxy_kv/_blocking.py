@@ -271,7 +271,7 @@ class Client:
         max_age: float | None = None,
         page_size: int = 1000,
     ) -> Iterator[Entry]:
-        """Yields the keys in byte order. Each page is a read of its own, by default a local one."""
+        """Yields the keys in byte order. Each page is a separate read, linearizable by default."""
         source = pages(self._client._transport, prefix, read, max_age, page_size)
         while (page := self._run(lambda: anext(source, None))) is not None:
             yield from page

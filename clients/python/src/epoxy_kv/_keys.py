@@ -40,7 +40,7 @@ async def read_keys(
 async def pages(
     transport: Transport, prefix: Data, read: str | None, max_age: float | None, page_size: int
 ) -> AsyncIterator[list[Entry]]:
-    mode = read_mode(read, max_age, ("local", "linearizable"))
+    mode = read_mode(read, max_age, ("linearizable", "local"))
     query = {"prefix": to_bytes(prefix, "a prefix"), "limit": page_size, **mode}
     while True:
         path = "/v1/kv?" + urlencode(query, quote_via=quote)
