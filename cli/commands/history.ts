@@ -93,11 +93,11 @@ function endOf({ key, versions, more }: KeyHistory, wanted: number | undefined):
 export const rollback = withClient<Options>(
   async ({ client, options, json: isJson }, [text = ""]) => {
     const to = versionOf("--to", options.to ?? "", 1);
-    const ifVersion =
-      options.ifVersion === undefined ? undefined : versionOf("--if-version", options.ifVersion, 0);
-    const { permanent, leased } = options;
+    const { ifVersion, permanent, leased } = options;
+    const condition =
+      ifVersion === undefined ? {} : { ifVersion: versionOf("--if-version", ifVersion, 0) };
     const result = await rollBack(client, parseKeyArgument(text, options), to, {
-      ifVersion,
+      ...condition,
       permanent,
       leased,
     }).catch((error: unknown) => {

@@ -1,5 +1,5 @@
 import type { ComponentChildren, JSX } from "preact";
-import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/core/errors.ts";
+import { OutcomeUnknown, RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { otherClusterCode } from "../../epoxy-client/src/transport/cluster-id.ts";
 import { httpsHint } from "../../epoxy-client/src/transport/outcome.ts";
 
@@ -49,11 +49,11 @@ export function Badge({
  * programs, so they are not shown.
  */
 export function noticeText(error: unknown): string {
-  if (error instanceof NothingHappened && error.code === otherClusterCode)
+  if (error instanceof RequestError && error.code === otherClusterCode)
     return "this server now belongs to another cluster, which may have been restored from a backup: reload the page to use it";
   if (isRefusedByProxy(error))
     return "a proxy in front of this server refused the request with status 401: reload the page to sign in to it. If it uses basic authentication, it cannot be combined with Epoxy's tokens, since both use the Authorization header";
-  if (error instanceof NothingHappened && error.status === 401)
+  if (error instanceof RequestError && error.status === 401)
     return "this server no longer accepts this tab's token: reload the page to sign in again";
   return error instanceof Error ? error.message.replace(httpsHint, "") : String(error);
 }
@@ -61,7 +61,7 @@ export function noticeText(error: unknown): string {
 /** Epoxy's own 401 has its error code. */
 export function isRefusedByProxy(error: unknown): boolean {
   return (
-    error instanceof NothingHappened && error.status === 401 && error.code !== "unauthenticated"
+    error instanceof RequestError && error.status === 401 && error.code !== "unauthenticated"
   );
 }
 

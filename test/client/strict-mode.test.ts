@@ -1,7 +1,4 @@
-/**
- * Invalid arguments from plain JavaScript: rejected if they would be stored as something else, and
- * warned about if they have no effect.
- */
+/** Invalid arguments from plain JavaScript, which would be ignored or stored as something else. */
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -13,7 +10,6 @@ import {
   OutcomeUnknown,
   toWire,
 } from "../../epoxy-client/src/client.ts";
-import { setStrictMode } from "../../epoxy-client/src/core/strict-mode.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { steadyClient } from "../support/clients.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
@@ -69,9 +65,7 @@ test("a value or key that is neither text nor bytes is a TypeError, and nothing 
   assert.deepEqual(seen, []);
 });
 
-test("epoxy-client refuses text with half of a surrogate pair wherever it goes in, and nothing is sent", async (t) => {
-  setStrictMode();
-  t.after(() => setStrictMode(false));
+test("refuses text with half of a surrogate pair wherever it goes in, and nothing is sent", async (t) => {
   const { client, seen } = await connect(t);
   const half = "Zoë 😀".slice(0, 5);
   const expect = { expectOneOf: [half] };
@@ -126,26 +120,6 @@ test("epoxy-client refuses text with half of a surrogate pair wherever it goes i
   await client.update("k", () => "v");
   await assert.rejects(() => client.update("k", () => half), TypeError);
   assert.equal((await client.get("k"))?.value, "v");
-});
-
-test("epoxy/client sends a lone surrogate as 0.1.0 did, with a warning", async (t) => {
-  const { client } = await connect(t);
-  const half = "Zoë 😀".slice(0, 5);
-  const warn = t.mock.method(console, "warn", () => undefined);
-  for (const key of [half, `a/${half}`]) {
-    await client.put(key, `v${half}`);
-    assert.equal((await client.get(key))?.value, "vZoë \ufffd");
-    await client.delete(key);
-  }
-  assert.deepEqual(
-    warn.mock.calls
-      .map(
-        ({ arguments: [text] }) =>
-          /^epoxy: (a key|a value) has half of a surrogate pair.*U\+FFFD is sent/.exec(text)?.[1],
-      )
-      .sort(),
-    ["a key", "a value"],
-  );
 });
 
 test("rejects NaN, which JSON would send as a delete", async (t) => {
@@ -343,27 +317,56 @@ test("reports a 404 for a wrong path with its URL, and not as an absent key", as
   });
 });
 
-test("an unknown option causes one warning with a suggestion, and the call goes on", async (t) => {
-  const reported: string[] = [];
-  t.mock.method(console, "warn", (text: string) => void reported.push(text));
-  const { client, url } = await connect(t);
-  const wrong = { ifversion: 7, timeoutms: 5 } as object;
-  await client.put("k", "v", wrong);
-  await client.put("k", "w", wrong);
-  await client.get("k", { consistency: "strong" } as object);
-  await createClient({ endpoints: [url], retries: 3 } as never).close();
-  assert.deepEqual(reported, [
-    'epoxy: put has no option "ifversion", so it is ignored. Did you mean ifVersion?',
-    'epoxy: put has no option "timeoutms", so it is ignored. Did you mean timeoutMs?',
-    'epoxy: get has no option "consistency", so it is ignored. It takes timeoutMs, signal, read, maxAgeMs, mustExist',
-    'epoxy: createClient has no option "retries", so it is ignored. It takes endpoints, token, ca, cert, key, passphrase, timeoutMs, maxAttempts, triesMax, hedge, readFromLearners, keepAlive, writeMethod',
-  ]);
-  assert.equal((await client.get("k"))?.value, "w");
+test("an unknown option is a TypeError with a suggestion, and nothing is sent", async (t) => {
+  const { client, url, seen } = await connect(t);
+  await assert.rejects(client.put("k", "v", { ifversion: 7 }), {
+    name: "TypeError",
+    message: 'put has no option "ifversion". Did you mean ifVersion?',
+  });
+  await assert.rejects(client.get("k", { consistency: "strong" }), {
+    message: 'get has no option "consistency". It takes timeoutMs, signal, read, maxAgeMs, mustExist',
+  });
+  assert.throws(() => createClient({ endpoints: [url], retries: 3 }), /no option "retries"/);
+  assert.deepEqual(seen, []);
 });
 
-test("of two clients that claim an absent key one gets it; an undefined condition is none, with a warning", async (t) => {
-  const reported: string[] = [];
-  t.mock.method(console, "warn", (text: string) => void reported.push(text));
+test("a flag that is not a boolean is a TypeError, and nothing is sent", async (t) => {
+  const { client, seen } = await connect(t);
+  const calls = {
+    ifAbsent: (options) => client.put("k", "v", options),
+    ifExists: (options) => client.delete("k", options),
+    mustExist: (options) => client.get("k", options),
+    mustApply: (options) => client.add("k", 1, options),
+    ifUnused: (options) => client.revokeLease("1", options),
+    keepProcessAlive: (options) => client.lease(options),
+    ordered: (options) => client.lock("k", options, () => undefined),
+    keysOnly: (options) => client.list(options),
+    gapFirst: (options) => client.watch(options).next(),
+    permanent: (options) => client.rollback("k", 1, options),
+    purgeTombstones: (options) => client.init([], options),
+  };
+  for (const [name, call] of Object.entries(calls))
+    for (const value of [1, "false"])
+      await assert.rejects(async () => call({ [name]: value }), {
+        name: "TypeError",
+        message: new RegExp(`^${name} must be true or false`),
+      });
+  assert.deepEqual(seen, []);
+});
+
+test("ifVersion: undefined is a TypeError, and nothing is sent", async (t) => {
+  const { client, seen } = await connect(t);
+  const none = { ifVersion: undefined };
+  for (const call of [
+    () => client.put("k", "v", none),
+    () => client.delete("k", none),
+    () => client.rollback("k", 1, none),
+  ])
+    await assert.rejects(call, { name: "TypeError", message: /was given ifVersion: undefined/ });
+  assert.deepEqual(seen, []);
+});
+
+test("of two clients that claim an absent key, one gets it", async (t) => {
   const { client } = await connect(t);
   for (const key of ["claim", "claim/1"]) {
     const claim = async (me: string, found: { version: number } | null) =>
@@ -375,13 +378,11 @@ test("of two clients that claim an absent key one gets it; an undefined conditio
     ]);
     assert.deepEqual([first.status, second.status].sort(), ["fulfilled", "rejected"]);
   }
-  await client.put("claim/2", "lyon", { ifAbsent: true, ifVersion: undefined });
-  assert.deepEqual(reported, []);
-  await client.put("claim", "lyon", { ifVersion: undefined });
-  assert.equal((await client.get("claim"))?.value, "lyon", "as it always was");
-  await client.delete("claim", { ifVersion: undefined });
-  assert.equal(reported.length, 2);
-  for (const text of reported) assert.match(text, /give ifVersion: found\?\.version \?\? null/);
+});
+
+test("ifVersion takes a whole number or its digits, and may be undefined beside another condition", async (t) => {
+  const { client } = await connect(t);
+  await client.put("claim", "lyon", { ifAbsent: true, ifVersion: undefined });
   for (const ifVersion of [Number.NaN, -1, 1.5, "x"] as number[])
     await assert.rejects(() => client.put("k", "v", { ifVersion }), TypeError);
   await client.put("text/version", "v");

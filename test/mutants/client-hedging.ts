@@ -104,10 +104,10 @@ export const clientHedging: readonly Mutant[] = [
     "client/dead-connection: gets no copy",
   ),
   mutant(
-    "a client trusts the refusal of a request that a proxy may have resent",
+    "a client trusts the refusal of a request that a browser may have resent",
     "epoxy-client/src/transport/transport.ts",
-    "what.mayBeResent === true",
+    "transport.agent.mayResend === true",
     "false",
-    "client/write-method: CLIENT 20",
+    "client/resent: CLIENT 20",
   ),
 ];

@@ -150,7 +150,7 @@ test("the documented timeouts exceed the longest wait of a request", () => {
   }
 });
 
-test("nginx with its defaults resends a write, unless the client sends a POST", {
+test("nginx resends no write of the client, with its defaults or the documented settings", {
   skip: noNginx,
 }, async (t) => {
   const [dying, refusing, api, usual, configured] = await freePorts(5);
@@ -181,9 +181,9 @@ test("nginx with its defaults resends a write, unless the client sends a POST", 
     server { listen 127.0.0.1:${usual}; location / { proxy_pass http://servers; } }
     server { listen 127.0.0.1:${configured}; ${documented("nginx", 1).replace("127.0.0.1:1", "servers")} }`,
   );
-  const connect = (port: number, writeMethod?: "POST") => {
+  const connect = (port: number) => {
     const endpoints = [`http://127.0.0.1:${port}`];
-    const client = steadyClient({ endpoints, writeMethod, maxAttempts: 1, timeoutMs: 60_000 });
+    const client = steadyClient({ endpoints, maxAttempts: 1, timeoutMs: 60_000 });
     t.after(() => client.close());
     return client;
   };
@@ -198,14 +198,14 @@ test("nginx with its defaults resends a write, unless the client sends a POST", 
     (client) => client.setReplicas({ replicas }),
   ]) {
     const names = [];
-    for (const client of [connect(usual), connect(usual, "POST"), connect(configured)]) {
+    for (const client of [connect(usual), connect(configured)]) {
       const lease = await direct.lease({ ttlMs: 600_000 });
       await direct.put("k", "old", { lease });
       isDead = false;
       names.push((await write(client, lease.id).catch((error) => error)).name);
       assert.ok(changes.pop() ?? (await direct.get("k"))?.value !== "old", `${write} was applied`);
     }
-    assert.deepEqual(names, ["NothingHappened", "OutcomeUnknown", "OutcomeUnknown"], `${write}`);
+    assert.deepEqual(names, ["OutcomeUnknown", "OutcomeUnknown"], `${write}`);
   }
 });
 

@@ -57,6 +57,10 @@ export async function rollBack(
   const key = wireOf(name, "a key");
   const call = callOptionsOf(options);
   checkInteger("the version", version, 1);
+  if (Object.hasOwn(options, "ifVersion") && options.ifVersion === undefined)
+    throw new TypeError(
+      "rollback was given ifVersion: undefined, which is no condition. Give the version that you read, or leave ifVersion out",
+    );
   if (options.ifVersion !== undefined) checkInteger("ifVersion", options.ifVersion, 0);
   const current = await readState(client, key, { ...call, read: "linearizable" });
   if (current.version !== (options.ifVersion ?? current.version))

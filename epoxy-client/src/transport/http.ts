@@ -44,6 +44,8 @@ export type StreamRequest = Pick<Request, "url" | "headers"> & {
 };
 
 export type Agent = {
+  /** It may resend a request whose connection broke, and return only the second response. */
+  readonly mayResend?: boolean;
   /** @returns a function that aborts the request and closes its connection */
   dispatch(request: Request, progress: Progress): (cause: Error) => void;
   /** Opens a streaming response, which is read until `signal` is aborted. */

@@ -24,7 +24,7 @@ const READ_KINDS = [
 
 const transports = new WeakMap<Client, Transport>();
 
-/** Any three consecutive clients have all three modes, and both write methods. */
+/** Any three consecutive clients have all three modes. */
 export function clientFactory(
   rng: Rng,
   count: Stack["count"],
