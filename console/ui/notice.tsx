@@ -60,9 +60,7 @@ export function noticeText(error: unknown): string {
 
 /** Epoxy's own 401 has its error code. */
 export function isRefusedByProxy(error: unknown): boolean {
-  return (
-    error instanceof RequestError && error.status === 401 && error.code !== "unauthenticated"
-  );
+  return error instanceof RequestError && error.status === 401 && error.code !== "unauthenticated";
 }
 
 /**

@@ -95,7 +95,10 @@ test("doctor reports an expired peer certificate", async (t) => {
 test("--api takes the list that EPOXY_API takes, and an empty one is refused", async (t) => {
   const stub = await startStub(({ url }) => ({
     status: 200,
-    body: url === "/healthz" ? { status: "ok" } : { version: 1, instance: "1.1" },
+    body:
+      url === "/healthz"
+        ? { status: "ok" }
+        : { instance: "1.1", results: [{ ok: true, version: 1 }] },
   }));
   t.after(stub.close);
   const dead = await freeUrl();

@@ -76,8 +76,8 @@ describe("cluster commands", () => {
       member("http://a:3", 3, "leaving"),
       member("http://a:4", 4),
     ].map((each) => (each.id === 4 ? { ...each, name: "dc-3" } : each));
-    const stub = await startStub(({ method, url }) => {
-      if (method === "DELETE" || url.endsWith("/replace"))
+    const stub = await startStub(({ url }) => {
+      if (url.endsWith("/remove") || url.endsWith("/replace"))
         return { status: 202, body: { generation: 3 } };
       return url === "/v1/cluster"
         ? cluster("", replicas)
@@ -108,8 +108,8 @@ describe("cluster commands", () => {
       .filter(({ method }) => method !== "GET")
       .map(({ method, url }) => `${method} ${url}`);
     assert.deepEqual(requests.sort(), [
-      "DELETE /v1/cluster/replicas/2",
       "POST /v1/cluster/replicas/1/replace",
+      "POST /v1/cluster/replicas/2/remove",
       "POST /v1/instances/2.7/recover",
     ]);
   });
@@ -145,7 +145,7 @@ describe("cluster commands", () => {
     const stuck = { generation: 3, phase: "checking", since: 1, detail: "osaka: health check" };
     let looks = 0;
     const stub = await startStub(({ method }) => {
-      if (method === "DELETE") return { status: 202, body: { generation: 3 } };
+      if (method === "POST") return { status: 202, body: { generation: 3 } };
       return ++looks < 10
         ? { status: looks < 5 ? 502 : 504, body: "no answer" }
         : cluster("", [member("http://a:1", 1)], stuck);
@@ -170,7 +170,7 @@ describe("cluster commands", () => {
       workflowUrl: null,
     };
     const stub = await startStub(({ method }) => {
-      if (method === "PUT") return { status: 202, body: { generation: 3 } };
+      if (method === "POST") return { status: 202, body: { generation: 3 } };
       looks++;
       return cluster(
         "",
@@ -190,10 +190,10 @@ describe("cluster commands", () => {
 
   test("members --wait ends when the change was abandoned, and when a learner took a learner's place", async (t) => {
     const replicas = [member("http://a:1", 1), member("http://a:2", 2, "learning")];
-    const stub = await startStub(({ method }) =>
+    const stub = await startStub(({ method, url }) =>
       method === "GET"
         ? cluster("", replicas, { generation: 4, phase: "settled", since: 1, detail: "" })
-        : { status: 202, body: { generation: method === "DELETE" ? 3 : 4 } },
+        : { status: 202, body: { generation: url.endsWith("/remove") ? 3 : 4 } },
     );
     t.after(() => stub.close());
     const remove = runCli(["members", "remove", "2", "--wait", "--api", stub.url]);

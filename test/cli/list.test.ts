@@ -55,9 +55,9 @@ test("list --json prints an empty page if no key matches", async (t) => {
 
 test("a binary or multiline key that list prints can be passed to other commands", async (t) => {
   const odd = [{ base64: "/wA=" }, "two\nlines", "text"];
-  const written = { version: 3, instance: "1.7", results: [{ ok: true, version: 3 }] };
-  const stub = await startStub(({ method, url }) => {
-    if (method === "DELETE" || url === "/v1/proposals") return { status: 200, body: written };
+  const written = { instance: "1.7", results: [{ ok: true, version: 3 }] };
+  const stub = await startStub(({ url }) => {
+    if (url === "/v1/proposals") return { status: 200, body: written };
     if (url === "/v1/reads") return { status: 200, body: { entries: [entry("k")] } };
     return url.startsWith("/v1/kv?") ? page(null, ...odd) : { status: 200, body: entry("text") };
   });
@@ -72,11 +72,9 @@ test("a binary or multiline key that list prints can be passed to other commands
   assert.equal(inBase64.stderr, "");
   const shown = inBase64.stdout.trimEnd().split("\n");
   await Promise.all(shown.map((key) => run("del", "--base64", key)));
-  const deleted = stub.seen.flatMap(({ method, url, body }) => {
-    if (url === "/v1/proposals")
-      return JSON.parse(body).commands as { kind: string; key: unknown }[];
-    return method === "DELETE" ? [{ kind: "delete", key: url.slice("/v1/kv/".length) }] : [];
-  });
+  const deleted = stub.seen.flatMap(({ url, body }) =>
+    url === "/v1/proposals" ? JSON.parse(body).commands : [],
+  );
   for (const key of odd)
     assert.deepEqual(
       deleted.filter((one) => isDeepStrictEqual(one, { kind: "delete", key })).length,
@@ -88,8 +86,8 @@ test("a binary or multiline key that list prints can be passed to other commands
 test("del says that a key was absent", async (t) => {
   let version = 4;
   const stub = await startStub(({ method }) =>
-    method === "DELETE"
-      ? { status: 200, body: { version, instance: "1.7" } }
+    method === "POST"
+      ? { status: 200, body: { instance: "1.7", results: [{ ok: true, version }] } }
       : { status: 404, body: { error: { code: "notFound", message: "no", version: 4 } } },
   );
   t.after(() => stub.close());

@@ -23,6 +23,9 @@ test("a command writes with POST, with or without the flag or its variable", asy
 test("PUT as the write method is a usage error, and nothing is sent", async (t) => {
   const { put, methods } = await stage(t);
   for (const { code, stderr } of [await put("PUT"), await put("", "--write-method", "PUT")])
-    assert.deepEqual([code, /take only POST, not "PUT".*remove the setting/.test(stderr)], [2, true]);
+    assert.deepEqual(
+      [code, /take only POST, not "PUT".*remove the setting/.test(stderr)],
+      [2, true],
+    );
   assert.deepEqual(methods(), []);
 });

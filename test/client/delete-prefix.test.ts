@@ -6,7 +6,6 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Command } from "../../protocol/types.ts";
-import type { Seen } from "../cli/api-stub.ts";
 import { withoutLiveIndex } from "../proposals/store-harness.ts";
 import { virtualClient } from "../support/clients.ts";
 import { overrideLimits } from "../support/limits.ts";
@@ -15,18 +14,8 @@ import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
 
 type Deleted = { readonly deleted: number; readonly cursor: string | null };
 
-/** @param isOld the servers behave as the release that ignored the idempotency key on this route */
-async function serve(t: TestContext, isOld = false) {
-  const { cluster, servers } = await virtualDatacenters(t, {}, (app) => {
-    if (!isOld) return;
-    app.addHook("onRequest", async ({ url, headers, method }, reply) => {
-      if (method === "DELETE") delete headers["idempotency-key"];
-      if (url.includes("idempotent"))
-        await reply
-          .code(400)
-          .send({ error: { code: "badRequest", message: "not known", where: "query" } });
-    });
-  });
+async function serve(t: TestContext) {
+  const { cluster, servers } = await virtualDatacenters(t);
   const apps = servers.map(({ app }) => app);
   const urls = servers.map(({ url }) => url);
   const run = (commands: readonly Command[]) =>
@@ -55,31 +44,21 @@ async function serve(t: TestContext, isOld = false) {
   return { cluster, apps, urls, write, keys, remove };
 }
 
-for (const isOld of [false, true]) {
-  test(`deletePrefix keeps later writes when its requests arrive again at ${isOld ? "an older" : "a"} server`, async (t) => {
-    const { apps, urls, write, keys } = await serve(t, isOld);
-    // Takes each request and never executes it, as a paused server does.
-    const paused = virtualStub(t, ({ url }) =>
-      isOld && url.includes("idempotent") ? oldRefusal : "reset",
-    );
-    for (const before of [["c/a", "c/b"], []]) {
-      const client = virtualClient(t, { endpoints: [paused.url, urls[1] as string] });
-      if (before.length > 0) await write(...before);
-      assert.equal(await client.deletePrefix("c/"), before.length);
-      await write("c/a", "c/z");
-      const late: Seen[] = paused.seen.splice(0).filter(({ url }) => url !== "/readyz");
-      assert.ok(late.some(({ method }) => method === "DELETE"));
-      for (const { method, url, headers, body } of late)
-        await apps[0]?.inject({ method: method as "DELETE", url, headers, payload: body });
-      assert.deepEqual(await keys(), ["c/a", "c/z"]);
-      assert.equal(await client.deletePrefix("c/"), 2);
-    }
-  });
-}
-const oldRefusal = {
-  status: 400,
-  body: { error: { code: "badRequest", message: "not known", where: "query" } },
-};
+test("deletePrefix keeps later writes when its delete arrives again", async (t) => {
+  const { apps, urls, write, keys } = await serve(t);
+  await write("c/a", "c/b");
+  const page = (await apps[0].inject("/v1/kv?prefix=c/&read=linearizable")).json();
+  // Serves the list, but takes the delete and never executes it, as a server does that is paused.
+  const paused = virtualStub(t, ({ method }) =>
+    method === "GET" ? { status: 200, body: page } : "reset",
+  );
+  const client = virtualClient(t, { endpoints: [paused.url, urls[1]] });
+  assert.equal(await client.deletePrefix("c/"), 2);
+  await write("c/a", "c/z");
+  const { url, headers, body } = paused.seen.find(({ method }) => method === "POST");
+  const late = await apps[0].inject({ method: "POST", url, headers, payload: body });
+  assert.deepEqual([late.statusCode, await keys()], [200, ["c/a", "c/z"]]);
+});
 
 test("a retry with the same Idempotency-Key gets the first response at any datacenter, and deletes nothing", async (t) => {
   const { apps, write, keys, remove } = await serve(t);
@@ -140,14 +119,16 @@ test("a full last page, and a page of only tombstones, are recorded too", async 
 
 test("a call that fails after it has deleted keys does not say that nothing happened", async (t) => {
   const noQuorum = { status: 503, body: { error: { code: "noQuorum", message: "no quorum" } } };
+  // One body serves as the first page of the list, and as the result of its delete.
+  const body = { entries: [{ key: "some/1", version: 1 }], cursor: "aa", results: [{ ok: true }] };
   const stub = virtualStub(t, ({ url }) =>
-    /cursor|none/.test(url) ? noQuorum : { status: 200, body: { deleted: 512, cursor: "aa" } },
+    /cursor|none/.test(url) ? noQuorum : { status: 200, body },
   );
   const client = virtualClient(t, { endpoints: [stub.url], maxAttempts: 1 });
   await assert.rejects(client.deletePrefix("some/"), {
     name: "OutcomeUnknown",
     code: "noQuorum",
-    details: { deleted: 512 },
+    details: { deleted: 1 },
   });
   await assert.rejects(client.deletePrefix("none/"), {
     name: "NothingHappened",

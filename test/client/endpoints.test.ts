@@ -38,7 +38,17 @@ function place(t: TestContext, delayMs: number): Place {
     response.writeHead(isServed ? 200 : 503, { "content-type": "application/json" });
     const error = { error: { code: "notReady", message: "down" } };
     response.end(
-      JSON.stringify(isServed ? { key: "k", value: "v", version: 1, instance: "1.7" } : error),
+      JSON.stringify(
+        isServed
+          ? {
+              key: "k",
+              value: "v",
+              version: 1,
+              instance: "1.7",
+              results: [{ ok: true, version: 1 }],
+            }
+          : error,
+      ),
     );
   });
   const here = {

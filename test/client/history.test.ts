@@ -155,7 +155,7 @@ test("a rollback whose response is lost is applied once, by the client's retry a
   let losses = 0;
   const { client, urlOf, write, brief } = await serve(t, (app) =>
     app.addHook("onSend", async (request) => {
-      if (request.method === "PUT" && losses-- > 0) request.raw.socket.destroy();
+      if (request.method === "POST" && losses-- > 0) request.raw.socket.destroy();
     }),
   );
   await write("k", "a", "b");

@@ -115,7 +115,7 @@ for (const { name, key, options } of ways) {
       assert.equal((await client.get(key))?.value, "Ada");
     });
 
-    test("keeps its idempotency key across retries, and yields the same commands as a key in the path", async (t) => {
+    test("keeps its idempotency key across retries, and yields the same commands as a PUT or DELETE", async (t) => {
       const { client, seen, replica } = await connect(t, {
         ...options,
         dropsResponse: (nth) => nth % 2 === 0,
@@ -126,9 +126,10 @@ for (const { name, key, options } of ways) {
       const keys = seen.map(({ headers }) => headers["idempotency-key"]);
       assert.deepEqual([keys[1], keys[2], keys[3], keys[5]], [keys[0], "mine", "mine", keys[4]]);
       const asPath = await connect(t);
-      await asPath.client.put("k", "Ada");
-      await asPath.client.put("k", "Ada", { ifVersion: 2 }).catch(() => undefined);
-      await asPath.client.delete("k");
+      const at = `${asPath.url}/v1/kv/k`;
+      await fetch(at, { method: "PUT", body: "Ada" });
+      await fetch(at, { method: "PUT", body: "Ada", headers: { "if-match": '"2"' } });
+      await fetch(at, { method: "DELETE" });
       const commandsOf = ({ proposed }: typeof replica) =>
         proposed.map(({ commands }) => commands.map((one) => ({ ...one, key: "" })));
       assert.deepEqual(
@@ -160,11 +161,11 @@ test("a feature that a server lacks is not probed on every call, but again later
   assert.equal(seen[4]?.url, "/v1/reads");
 });
 
-test("falls back to GET and PUT behind a gateway that blocks POST", async (t) => {
+test("a read falls back to GET behind a gateway that blocks POST", async (t) => {
   for (const status of [401, 403, 405]) {
     const known: Reply = {
       status: 200,
-      body: { key: "user/7", value: "Ada", version: 1, instance: "1.7" },
+      body: { key: "user/7", value: "Ada", version: 1 },
     };
     const stub = await startStub(({ method }) =>
       method === "POST" ? { status, body: "" } : known,
@@ -173,7 +174,6 @@ test("falls back to GET and PUT behind a gateway that blocks POST", async (t) =>
     const client = steadyClient({ endpoints: [stub.url], maxAttempts: 1 });
     t.after(() => client.close());
     assert.equal((await client.get("user/7"))?.value, "Ada");
-    assert.equal((await client.put("user/7", "Ada")).version, 1);
   }
 });
 

@@ -20,7 +20,15 @@ function replyOf(name: string, role: string, { method, url }) {
     body: { error: { code: "notReady", message: "not a voter", ...details } },
   });
   const key = /kv\/(\w+)/.exec(url)?.[1];
-  const body = { key, value: name, version: 1, instance: "1.1", entries: [], cursor: null };
+  const body = {
+    key,
+    value: name,
+    version: 1,
+    instance: "1.1",
+    results: [{ ok: true, version: 1 }],
+    entries: [],
+    cursor: null,
+  };
   if (role === "proxy") return { status: 502, body: "bad gateway" };
   if (role === "voter" || url === "/healthz") return { status: 200, headers, body };
   if (url === "/readyz") return refuse({}, role === "learner" ? { "epoxy-serves": "reads" } : {});

@@ -160,7 +160,7 @@ test("multiplexes a hundred calls into a few requests, and sends a single call a
   const server = await serve(t);
   const client = await connect(t, server.url);
   await client.put("lone", "v");
-  assert.deepEqual(server.seen, ["GET /v1/kv/none", "PUT /v1/kv/lone"]);
+  assert.deepEqual(server.seen, ["GET /v1/kv/none", "POST /v1/proposals"]);
   const written = await Promise.all(keys(100).map((key) => client.put(key, `of ${key}`)));
   assert.equal(written.length, 100);
   const found = await Promise.all(keys(100).map((key) => client.get(key)));

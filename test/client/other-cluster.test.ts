@@ -109,7 +109,10 @@ test("a watch fails with otherCluster on a restored cluster", async (t) => {
 });
 
 test("accepts responses from older servers, which send no cluster id", async (t) => {
-  const old = await startStub(() => ({ status: 200, body: { version: 1, instance: "1.7" } }));
+  const old = await startStub(() => ({
+    status: 200,
+    body: { instance: "1.7", results: [{ ok: true, version: 1 }] },
+  }));
   t.after(() => old.close());
   const server = await serverOf(t, "ours");
   const client = clientOf(t, [server.url, old.url]);
@@ -117,7 +120,7 @@ test("accepts responses from older servers, which send no cluster id", async (t)
   await server.app.close();
   await client.put("k", "2");
   assert.equal(
-    old.seen.filter(({ method }) => method === "PUT").at(-1)?.headers["epoxy-cluster"],
+    old.seen.filter(({ method }) => method === "POST").at(-1)?.headers["epoxy-cluster"],
     "ours",
   );
 });
@@ -126,7 +129,7 @@ test("a write that another cluster acknowledged has an unknown outcome", async (
   let id = "ours";
   const stub = await startStub(() => ({
     status: 200,
-    body: { version: 1, instance: "1.7" },
+    body: { instance: "1.7", results: [{ ok: true, version: 1 }] },
     headers: { "epoxy-cluster": id },
   }));
   t.after(() => stub.close());

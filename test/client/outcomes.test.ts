@@ -117,7 +117,10 @@ test("after a 504 the next call goes to another endpoint, unless the timeout was
     status: 504,
     body: { error: { code: "outcomeUnknown", message: "not decided" } },
   }));
-  const healthy = await startStub(() => ({ status: 200, body: { version: 1, instance: "2.1" } }));
+  const healthy = await startStub(() => ({
+    status: 200,
+    body: { instance: "2.1", results: [{ ok: true, version: 1 }] },
+  }));
   // The clock stands, so no timer fires: only the responses decide.
   const runtime = { ...steadyRuntime, nowMs: () => 0, after: () => () => undefined };
   const client = assembleClient(

@@ -25,7 +25,10 @@ const noQuorum: Reply = {
   status: 503,
   body: { error: { code: "noQuorum", message: "too few voters" } },
 };
-const written: Reply = { status: 200, body: { version: 1, instance: "1.7" } };
+const written: Reply = {
+  status: 200,
+  body: { version: 1, instance: "1.7", results: [{ ok: true, version: 1 }] },
+};
 
 async function stubAt(t: Ending, respond: (count: number) => Reply) {
   let count = 0;

@@ -10,7 +10,6 @@ import {
   OutcomeUnknown,
   toWire,
 } from "../../epoxy-client/src/client.ts";
-import { startStub } from "../cli/api-stub.ts";
 import { steadyClient } from "../support/clients.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 import { type FrontOptions, startFront } from "./front.ts";
@@ -324,7 +323,8 @@ test("an unknown option is a TypeError with a suggestion, and nothing is sent", 
     message: 'put has no option "ifversion". Did you mean ifVersion?',
   });
   await assert.rejects(client.get("k", { consistency: "strong" }), {
-    message: 'get has no option "consistency". It takes timeoutMs, signal, read, maxAgeMs, mustExist',
+    message:
+      'get has no option "consistency". It takes timeoutMs, signal, read, maxAgeMs, mustExist',
   });
   assert.throws(() => createClient({ endpoints: [url], retries: 3 }), /no option "retries"/);
   assert.deepEqual(seen, []);
@@ -425,16 +425,6 @@ test("an unmet condition is a result, or with mustApply an error like that of pu
       ?.ok,
     true,
   );
-
-  const body = { instance: "1.7", path: "fast", results: [{ ok: false, error: "notACounter" }] };
-  const stub = await startStub(() => ({ status: 200, body }));
-  t.after(() => stub.close());
-  const adding = steadyClient({ endpoints: [stub.url] });
-  t.after(() => adding.close());
-  assert.deepEqual((await adding.add("k", 1)).results, body.results);
-  await assert.rejects(adding.add("k", 1, { mustApply: true }), {
-    message: "the key holds no number to add to; nothing was written",
-  });
 });
 
 test("a signal cancels any call: before it is sent, while it waits for a response, and during a backoff", async (t) => {

@@ -24,6 +24,14 @@ testWindows("put with a TTL that is refused", { operate: putWithTtl(() => ({ ifA
 testWindows("put with a TTL and an idempotency key that is refused", {
   operate: putWithTtl((key) => ({ ifAbsent: true, idempotencyKey: key })),
 });
+testWindows("deletePrefix", {
+  prepare: ({ client, prefix }) => client.put(`${prefix}from/b`, "1"),
+  async operate({ client, prefix }) {
+    let result = "done";
+    await client.deletePrefix(prefix, { onSkipped: () => (result = TOLD) });
+    return result;
+  },
+});
 const retried = putWithTtl((key) => ({ idempotencyKey: key }));
 testWindows("put with a TTL that is retried", {
   // The first call releases the replaced lease in the background, which `close` waits for.

@@ -3,7 +3,7 @@
  * command line.
  */
 import { test } from "node:test";
-import { assembleClient } from "../../epoxy-client/src/assemble.ts";
+import { assembleWithTransport } from "../../epoxy-client/src/assemble.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { virtualAgent, virtualClient, virtualRuntime } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -79,10 +79,11 @@ export function testWindows(
         await clients[1].put(key, "1", { lease });
         const connect = (given) => {
           const runtime = virtualRuntime(t);
-          return assembleClient(
+          const { client, transport } = assembleWithTransport(
             { ...given, endpoints: [urls[1]] },
             { runtime, agent: steppingAgent(virtualAgent(runtime), run.step) },
           );
+          return Object.assign(client, { transport });
         };
         current = { ...run, cluster, clients, connect, key, lease };
         await given.prepare?.({ ...current, client: clients[1] });

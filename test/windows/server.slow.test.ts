@@ -1,4 +1,6 @@
 /** The operations that a server takes in several steps. */
+import { jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
+import { call } from "../../epoxy-client/src/transport/transport.ts";
 import { purgeOld } from "../../proposals/tombstones/purge.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { TOLD } from "./interleave.ts";
@@ -45,9 +47,13 @@ testWindows("the delete of a prefix", {
   inServer,
   prepare: ({ client, prefix }) => client.put(`${prefix}from/b`, "1"),
   async operate({ client, prefix }) {
-    let result = "done";
-    await client.deletePrefix(prefix, { onSkipped: () => (result = TOLD) });
-    return result;
+    const { skipped } = await call(client.transport, {
+      method: "DELETE",
+      path: `/v1/kv?prefix=${encodeURIComponent(prefix)}`,
+      effect: "keyed",
+      take: jsonWith("deleted"),
+    });
+    return skipped ? TOLD : "done";
   },
 });
 

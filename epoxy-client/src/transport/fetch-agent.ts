@@ -1,6 +1,6 @@
 /**
  * Sends requests from a browser with `fetch`. It does not reveal whether a failed request was sent,
- * so each counts as sent.
+ * so each counts as sent. It may also send a request twice (spec/CLIENT.md step 20).
  */
 
 import { after, onAbort } from "../core/waiting.ts";
@@ -48,6 +48,7 @@ export function createAgent(): Agent {
   const inFlight = new Set<Promise<void>>();
   let isClosed = false;
   return {
+    mayResend: true,
     dispatch(request, progress) {
       const leaving = new AbortController();
       if (isClosed) {

@@ -11,7 +11,7 @@ export type Requests = (name: string) => boolean;
 type Inject = (cluster: TortureCluster, proxies: readonly ClientProxy[], to?: Requests) => unknown;
 
 export const isNotGet: Requests = (name) => !name.startsWith("GET");
-export const isWrite: Requests = (name) => /^(PUT|POST \/v1\/proposals)/.test(name);
+export const isWrite: Requests = (name) => name.startsWith("POST /v1/proposals");
 
 /** The probes and watches still succeed, so the clients keep returning to the damaged path. */
 const damage =
