@@ -76,11 +76,22 @@ class Lock(Lease):
 
     def __init__(self, client: "Client", lock: AsyncLock) -> None:
         super().__init__(client, lock)
-        self.token = lock.token
+        self._lock, self.token = lock, lock.token
 
     def release(self) -> bool:
-        """Releases the lock. After False, it expires by itself instead."""
-        return self.revoke()
+        """Releases the lock. After False, it expires by itself instead.
+
+        Raises `LockLost` if it was lost before, as the end of a `with` block does.
+        """
+        revoked = self.revoke()
+        self._lock._raise_if_lost()
+        return revoked
+
+    def __exit__(self, *error: object) -> None:
+        if error[0] is None:
+            self.release()
+        else:
+            self.revoke()
 
 
 class Watch:
