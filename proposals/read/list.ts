@@ -42,11 +42,11 @@ async function listOrdered(
 ): Promise<ListPage> {
   const before = ctx.executed.frontier();
   await waitForWrites(ctx, input.prefix, deadlineMs);
-  const page = await list(ctx, reader, {
-    ...input,
-    read: "local",
-    timeoutMs: deadlineMs - ctx.clock.monotonicMs(),
-  });
+  const load = () =>
+    list(ctx, reader, { ...input, read: "local", timeoutMs: deadlineMs - ctx.clock.monotonicMs() });
+  const page = await (input.admitPage?.(load) ?? load());
+  // A counter exists after any of its adds, whatever their order.
+  if (input.existenceOnly === true) return page;
   const counters = page.entries.flatMap(({ key, value }) =>
     value === null || parseCounter(value) === null ? [] : [key],
   );

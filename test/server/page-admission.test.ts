@@ -6,7 +6,7 @@ import { virtualServer } from "../support/virtual-servers.ts";
 
 describe("admission control bounds the pages that are read from the local store", () => {
   const urls = [
-    "/v1/kv?prefix=a",
+    "/v1/kv?prefix=a&read=local",
     "/v1/kv?prefix=a&maxAgeMs=60000",
     "/v1/history?key=a&read=local",
     "/console/keys",
@@ -58,4 +58,31 @@ test("a list with maxAgeMs keeps its deadline while it is queued behind other pa
   assert.equal(response.json().error.code, "notReady");
   assert.ok(tookMs < 200, `${tookMs} ms`);
   assert.equal(listIfFresh.mock.callCount(), 32, "no page is read after its deadline");
+});
+
+test("at most 32 linearizable pages are read at once", async (t) => {
+  const cluster = await formed(t, { datacenters: 1 });
+  const { replica, store } = cluster.process(1);
+  cluster.datacenter(1).hooks.latency = () => virtualClock.sleep(100);
+  const { app } = await virtualServer(t, { replica, store });
+  const finishedMs = [];
+  const list = async () => {
+    assert.equal((await app.inject("/v1/kv?prefix=a&read=linearizable")).statusCode, 200);
+    finishedMs.push(virtualClock.monotonicMs());
+  };
+  await Promise.all(Array.from({ length: 50 }, list));
+  assert.equal(finishedMs.filter((ms) => ms < finishedMs[0] + 100).length, 32);
+});
+
+test("lists that wait for a quorum do not delay a local one", async (t) => {
+  const cluster = await formed(t);
+  const { replica, store } = cluster.process(1);
+  const { app } = await virtualServer(t, { replica, store });
+  cluster.intercept(({ request }) => (request.kind === "readIndex" ? 500 : "deliver"));
+  let finished = 0;
+  const waiting = Array.from({ length: 40 }, () => app.inject("/v1/kv").then(() => finished++));
+  await virtualClock.sleep(100);
+  const { statusCode } = await app.inject("/v1/kv?read=local");
+  assert.deepEqual([statusCode, finished], [200, 0]);
+  await Promise.all(waiting);
 });
