@@ -35,7 +35,7 @@ export function clientCalls(scene: Scene, { connect }: Clients, home: number): C
   const bounded = { maxAgeMs: 1_000 };
   // The first bounded read starts the server's read barriers.
   const putAndRead = (key) => put(key).then(() => client.get(key, bounded));
-  const linearizable = (prefix) => ({ prefix, read: "linearizable" });
+  const local = (prefix) => ({ prefix, read: "local" });
   const locking =
     (part: "acquire" | "release", mode = {}, holder = client) =>
     async (key) => {
@@ -75,10 +75,10 @@ export function clientCalls(scene: Scene, { connect }: Clients, home: number): C
     count: call((prefix) => client.count({ prefix }), put),
     snapshot: call((prefix) => client.snapshot({ prefix }), put),
     "list with maxAgeMs": call((prefix) => client.list({ prefix, ...bounded }), putAndRead),
-    "linearizable list": call((key) => client.list(linearizable(key)), put),
-    "linearizable listAll": call((key) => drain(client.listAll(linearizable(key))), put),
-    "linearizable count": call((key) => client.count(linearizable(key)), put),
-    "linearizable snapshot": call((key) => client.snapshot(linearizable(key)), put),
+    "local list": call((key) => client.list(local(key)), put),
+    "local listAll": call((key) => drain(client.listAll(local(key))), put),
+    "local count": call((key) => client.count(local(key)), put),
+    "local snapshot": call((key) => client.snapshot(local(key)), put),
     deletePrefix: call((key) => client.deletePrefix(key), put),
     history: call((key) => client.history(key), put),
     rollback: call((key, version) => client.rollback(key, version), twice),
@@ -156,6 +156,7 @@ export function commandCalls(scene: Scene, clients: Clients, home: number): Call
     "epoxy get": command("get KEY", put),
     "epoxy get --read local": command("get KEY --read local", put),
     "epoxy list": command("list KEY", put),
+    "epoxy list --read local": command("list KEY --read local", put),
     "epoxy export": command("export KEY", put),
     "epoxy import": command("import -", undefined, '{"key":"KEY","value":"v"}\n'),
     "epoxy cp": command("cp KEY KEY-copy", put),

@@ -34,7 +34,7 @@ function rowsOf(section: string): Map<string, { voter: string; learner: string }
 
 function unitsMs({ quorumMs, tripMs }: Scene, home: number): Record<string, number> {
   const R = quorumMs(1);
-  return { R, W: tripMs(home, 1) + R, Q: quorumMs(home), F: tripMs(home, 3), 0: 0 };
+  return { R, W: tripMs(home, 1) + R, Q: quorumMs(home), 0: 0 };
 }
 
 function fits(cell: string, measuredMs: number, units: Record<string, number>): boolean {
