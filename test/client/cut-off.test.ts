@@ -63,7 +63,7 @@ function readSnapshots(client: Client): string[] {
   const values: string[] = [];
   void (async () => {
     while (values.length < 10) {
-      const { entries, position } = await client.snapshot();
+      const { entries, position } = await client.snapshot({ read: "local" });
       values.push(entries[0].value);
       for await (const { event } of client.watch({ after: position })) if (event === "gap") break;
     }
@@ -71,7 +71,7 @@ function readSnapshots(client: Client): string[] {
   return values;
 }
 
-const listed = async (client: Client) => (await client.list()).entries[0].value;
+const listed = async (client: Client) => (await client.list({ read: "local" })).entries[0].value;
 
 for (const [role, first, datacenters] of [
   ["voter", 1, 3],
@@ -88,7 +88,7 @@ for (const [role, first, datacenters] of [
     await writer.put("k", "new");
     await sleep(MOVE_MS);
     assert.equal(await listed(client), "new");
-    assert.equal((await client.snapshot()).entries[0].value, "new");
+    assert.equal((await client.snapshot({ read: "local" })).entries[0].value, "new");
     await writer.put("k", "newer");
     await sleep(1_000);
     assert.deepEqual(events, ["gap", "newer"]);

@@ -31,7 +31,7 @@ test("CLIENT 5: a call fails over to an endpoint that has recovered since its he
 
 for (const [name, read] of Object.entries({
   get: (client) => client.get("n"),
-  list: (client) => client.list({ read: "linearizable" }),
+  list: (client) => client.list(),
 }))
   test(`CLIENT 7a: local reads do not go back in time after a hedged ${name}`, async (t) => {
     const { warm, faults, other } = await hedgingStage(t);
@@ -39,7 +39,7 @@ for (const [name, read] of Object.entries({
     faults.slow();
     await other.put("n", "new");
     await read(client);
-    const prefix = { prefix: "n" };
+    const prefix = { prefix: "n", read: "local" };
     const [found, page, count] = await Promise.all([
       client.get("n", { read: "local" }),
       client.list(prefix),
@@ -51,7 +51,7 @@ for (const [name, read] of Object.entries({
     );
     await sleep(5_000);
     assert.ok(
-      (await timeOf(client.list())) < 20,
+      (await timeOf(client.list({ read: "local" }))) < 20,
       "they take no round trip once the datacenter has had time to catch up",
     );
   });
@@ -64,13 +64,13 @@ test("CLIENT 7a: a local read after a hedged one succeeds in time without a quor
   servers[1].isPaused = true;
   assert.ok((await timeOf(client.get("k", { read: "local", timeoutMs: 100 }))) < 100);
   const stop = new AbortController();
-  const aborted = assert.rejects(client.list({ signal: stop.signal }), {
+  const aborted = assert.rejects(client.list({ read: "local", signal: stop.signal }), {
     name: "NothingHappened",
     code: "aborted",
   });
   stop.abort();
   assert.ok((await timeOf(aborted)) < 10);
-  assert.equal(await client.count(), 2);
+  assert.equal(await client.count({ read: "local" }), 2);
 });
 
 /** Delays the first server until a waiter in the background has left it. */
@@ -90,7 +90,7 @@ test("CLIENT 7a: a client lists its own writes when a waiter moves it, and when 
   await moveByWaiter(client, before);
   const writtenAt = new Set();
   for (let count = 1; count < 30; count++) {
-    assert.equal(await client.count({ prefix: "own/" }), count);
+    assert.equal(await client.count({ prefix: "own/", read: "local" }), count);
     await sleep(200);
     await client.put(`own/${count}`, "v");
     writtenAt.add(sent.at(-1));

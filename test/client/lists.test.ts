@@ -89,11 +89,13 @@ test("lists, counts and deletes keys by prefix across pages", async (t) => {
 
 test("a deletePrefix that fails midway reports how many keys it deleted", async (t) => {
   const pages = [
-    { status: 200, body: { deleted: 512, cursor: "aa" } },
+    { status: 200, body: { entries: [{ key: "old/1", version: 1 }], cursor: "aa" } },
     { status: 504, body: { error: { code: "outcomeUnknown", message: "late" } } },
   ];
-  const stub = await startStub(
-    ({ url }) => pages[url.includes("cursor=aa") ? 1 : 0] as (typeof pages)[number],
+  const stub = await startStub(({ method, url }) =>
+    method === "POST"
+      ? { status: 200, body: { results: [{ ok: true }] } }
+      : pages[url.includes("cursor=aa") ? 1 : 0],
   );
   const client = steadyClient({ endpoints: [stub.url], maxAttempts: 2 });
   t.after(async () => {
@@ -102,8 +104,8 @@ test("a deletePrefix that fails midway reports how many keys it deleted", async 
   });
   await assert.rejects(client.deletePrefix("old/"), (thrown) => {
     assert.ok(thrown instanceof OutcomeUnknown);
-    assert.match(thrown.message, /^late\. 512 keys were deleted before$/);
-    return thrown.details["deleted"] === 512;
+    assert.match(thrown.message, /^late\. 1 key was deleted before$/);
+    return thrown.details["deleted"] === 1;
   });
 });
 
@@ -140,12 +142,7 @@ test("a server that does not know an option refuses it, and the error names the 
     message: "the query has a parameter that is not known here; known: prefix, limit, cursor",
     where: "query",
   };
-  const stub = await startStub(({ method, url }) => {
-    if (method === "DELETE")
-      return {
-        status: 405,
-        body: { error: { code: "methodNotAllowed", message: "this path takes GET" } },
-      };
+  const stub = await startStub(({ url }) => {
     const isKnown = [...new URL(url, "http://x").searchParams.keys()].every((name) =>
       ["prefix", "limit", "cursor", "after"].includes(name),
     );
@@ -158,16 +155,11 @@ test("a server that does not know an option refuses it, and the error names the 
     await client.close();
     await stub.close();
   });
-  assert.deepEqual(await client.list({ prefix: "a", limit: 3, keysOnly: false }), {
-    entries: [],
-    cursor: null,
-  });
   const calls: Record<string, () => Promise<unknown>> = {
     delimiter: () => client.list({ delimiter: "/" }),
-    read: () => client.list({ read: "linearizable" }),
+    read: () => client.list({ keysOnly: false }),
     keysOnly: () => client.list({ keysOnly: true }),
     countOnly: () => client.count(),
-    deletePrefix: () => client.deletePrefix("a"),
     key: () => client.watch({ key: "a" }).next(),
     previous: () => client.watch({ previous: true }).next(),
   };

@@ -105,8 +105,8 @@ test("a linearizable snapshot has every acknowledged write, and a local one need
   const old = await listed();
   cluster.isolate(1);
   await cluster.propose(2, set("a/7", "new"));
-  assert.deepEqual((await client.snapshot({ prefix })).entries, old);
-  assert.equal(keysOf(await client.snapshot({ prefix, read: "linearizable" })).at(-1), "a/7");
+  assert.deepEqual((await client.snapshot({ prefix, read: "local" })).entries, old);
+  assert.equal(keysOf(await client.snapshot({ prefix })).at(-1), "a/7");
 });
 
 const shed = (reply) => reply.code(429).send({ error: { code: "overloaded", message: "busy" } });

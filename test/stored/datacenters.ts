@@ -124,7 +124,7 @@ export async function look(datacenter: SimDatacenter, after: string): Promise<Se
 export async function keysOf({ client }: SimDatacenter): Promise<Keys> {
   const keys: Keys[number][] = [];
   for (let cursor: string | null | undefined; cursor !== null; ) {
-    const page: ListAnswer = await client.list({ limit: 7, cursor });
+    const page: ListAnswer = await client.list({ limit: 7, cursor, read: "local" });
     keys.push(...page.entries);
     cursor = page.cursor;
   }

@@ -248,7 +248,7 @@ async function stateIsTheSame({ api, view }: TestCluster, traffic: Traffic): Pro
   await traffic.stop();
   const stateOf = async (datacenter: number) => {
     const { entries } = bodyOf<{ entries: { key: string }[] }>(
-      await api(datacenter).request("GET", "/v1/kv?limit=100"),
+      await api(datacenter).request("GET", "/v1/kv?read=local&limit=100"),
       200,
     );
     return JSON.stringify(

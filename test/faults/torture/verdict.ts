@@ -43,7 +43,7 @@ export async function entriesAt(api: Api, prefix: string): Promise<unknown[]> {
     const from: string = cursor === "" ? "" : `&cursor=${encodeURIComponent(cursor)}`;
     const response = await api.request(
       "GET",
-      `/v1/kv?prefix=${encodeURIComponent(prefix)}&limit=1000${from}`,
+      `/v1/kv?read=local&prefix=${encodeURIComponent(prefix)}&limit=1000${from}`,
     );
     const page: { entries: unknown[]; cursor: string | null } = bodyOf(response, 200);
     for (const entry of page.entries) found.push(entry);
