@@ -5,6 +5,7 @@ const READERS = "sim/stack-readers.slow: whole transactions";
 const BACKUPS = "sim/stack-readers.slow: one key at a time";
 const ORDER = "sim/stack-readers.slow: follow each other";
 const WRITERS = "sim/stack-readers.slow: imports prune";
+const DEFAULTS = "sim/stack-readers.slow: default lists";
 const LOCKS = "sim/stack-readers.slow: a busy lock";
 
 /** Each mutant shows that one check of test/faults/stack can fail. */
@@ -22,6 +23,27 @@ export const stack: readonly Mutant[] = [
     "merged.delete(name)",
     "continue",
     READERS,
+  ),
+  mutant(
+    "campaign: a default list is local",
+    "epoxy-client/src/kv/lists.ts",
+    'given.read ?? "linearizable"',
+    'given.read ?? (countOnly ? "linearizable" : "local")',
+    DEFAULTS,
+  ),
+  mutant(
+    "campaign: a default count is local",
+    "epoxy-client/src/kv/lists.ts",
+    'given.read ?? "linearizable"',
+    'given.read ?? (countOnly ? "local" : "linearizable")',
+    DEFAULTS,
+  ),
+  mutant(
+    "campaign: a default snapshot is local",
+    "epoxy-client/src/watch/snapshot.ts",
+    'given.read ?? "linearizable"',
+    'given.read ?? "local"',
+    DEFAULTS,
   ),
   mutant(
     "a snapshot has no barrier",

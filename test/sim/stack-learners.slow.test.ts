@@ -31,6 +31,7 @@ async function run(t, plan: LearnerPlan, expected: readonly string[]): Promise<v
 test("clients and gateways at a learner keep their promises until it is removed", (t) =>
   run(t, { faults: 2, resyncs: false, end: "removed" }, [
     ...["linearizable read", "bounded read", "watch"].map((what) => `learner served: ${what}`),
+    ...["list", "count", "snapshot"].map((kind) => `learner served: linearizable ${kind}`),
     ...["learner: removed", "history: ok", "consul history: ok"],
   ]));
 

@@ -26,6 +26,7 @@ import {
   startProxy,
 } from "./faults.ts";
 import { adminApi, type Issuer, startIssuer } from "./identities.ts";
+import { recordList } from "./lists.ts";
 import { type LockObserver, observeLocks } from "./locks.ts";
 import { checkHoldings, checkOrder, checkWatch } from "./verdict.ts";
 import {
@@ -147,7 +148,17 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
 
   const stop = new AbortController();
   t.after(() => stop.abort());
+  const atLearner = languages.map((language) =>
+    start(t, language, { ...token, endpoints: [cluster.api(4).url], timeoutMs: scaled(2_000) }),
+  );
+  const listedAtLearner = new Set<Driver>();
   const steps = [
+    ...clients
+      .flatMap(({ driver, pinned }) => [driver, pinned])
+      .map((by) => () => recordList(history, by)),
+    ...atLearner.map((driver) => async () => {
+      if (await recordList(history, driver)) listedAtLearner.add(driver);
+    }),
     () => adminApi(cluster, 3).put(TICK, `${performance.now()}`),
     ...clients.flatMap(({ driver }) => Object.values(createSteps(history, driver))),
     ...clients.map(({ pinned }) => createSteps(history, pinned).useRegister),
@@ -169,6 +180,10 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
           ? history.gaveUp.includes(name)
           : history.holdings.some(({ holder }) => holder === name),
       );
+    await until(
+      "each client lists at the learner",
+      () => listedAtLearner.size === atLearner.length,
+    );
     if (hasQueue) await until("a lock is handed over", () => locks.handOvers() > 0);
   } catch (error) {
     fail(error as Error);

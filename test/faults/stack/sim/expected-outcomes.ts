@@ -5,6 +5,10 @@ export const RUNS_FOR_ALL_OUTCOMES = 60;
 
 export const expectedOutcomes: readonly string[] = [
   "history: ok",
+  ...["list", "count", "snapshot"].flatMap((kind) => [
+    `history ${kind}: ok`,
+    `learner served: linearizable ${kind}`,
+  ]),
   "burst: fail",
   "burst: info",
   "deletePrefix: ok",

@@ -22,9 +22,7 @@ export const deployments: Actor = async (work) => {
     allowed.set(prefix, await deployAndRollBack(work, prefix));
   }
   return async (client) => {
-    const { entries } = await insist(stack, () =>
-      client.snapshot({ prefix: work.prefix, read: "linearizable" }),
-    );
+    const { entries } = await insist(stack, () => client.snapshot({ prefix: work.prefix }));
     for (const [prefix, states] of allowed) {
       const found = Object.fromEntries(
         entries.flatMap(({ key, value }) =>

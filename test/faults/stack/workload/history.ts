@@ -8,12 +8,14 @@ import type {
 import { checkHistory } from "../../../../sim/checker/check-history.ts";
 import type { Command, Operation, Result } from "../../../../sim/checker/history.ts";
 import type { Stack } from "../stack.ts";
-import { type Actor, attempt, insist, listing, shortTimeout, type Work } from "./work.ts";
+import { type Actor, attempt, insist, shortTimeout, type Work } from "./work.ts";
 
 const KINDS = {
   get: 20,
   weakGet: 5,
   list: 4,
+  count: 6,
+  snapshot: 3,
   put: 18,
   putIfAbsent: 6,
   delete: 8,
@@ -116,6 +118,8 @@ async function callOnce(work: Work, client: Client, recorder: Recorder): Promise
       ));
     case "weakGet":
     case "list":
+    case "count":
+    case "snapshot":
     case "update":
     case "reserve":
       return compoundCalls[kind]({ work, client, recorder, key, value });
@@ -174,7 +178,23 @@ type Compound = {
   readonly value: string;
 };
 
-/** Calls that are not one command. */
+/** A list or a snapshot is a linearizable read of each key, but not of all at one point in time. */
+async function readEach(
+  { work: { stack, prefix }, recorder }: Compound,
+  kind: string,
+  read: (prefix: string) => Promise<readonly KeyAnswer[]>,
+): Promise<void> {
+  const startNs = recorder.nowNs();
+  const tried = await attempt(read(prefix));
+  stack.count(`history ${kind}: ${tried.status}`);
+  if (tried.status !== "ok") return;
+  for (const key of [...REGISTERS, ...COUNTERS].map((name) => `${prefix}${name}`)) {
+    const result = recorder.resultOf(tried.value.find((entry) => entry.key === key));
+    recorder.add(startNs, { op: "get", key, status: "ok", result });
+  }
+}
+
+/** Calls that are not one command. Lists, counts and snapshots have the default read mode. */
 const compoundCalls = {
   async weakGet({ work, client, recorder, key }: Compound): Promise<void> {
     const read = work.rng.pick(["local", "optimistic"] as const);
@@ -182,23 +202,33 @@ const compoundCalls = {
     const tried = await attempt(client.get(key, { read }));
     if (tried.status === "ok")
       recorder.add(startNs, {
-        op: "getLocal",
+        op: read === "local" ? "getLocal" : "getOptimistic",
         key,
         status: "ok",
         result: recorder.resultOf(tried.value),
       });
   },
-  /** A linearizable list is a read of each key, but not of all at one point in time. */
-  async list({ work, client, recorder }: Compound): Promise<void> {
+  list: (call: Compound) =>
+    readEach(call, "list", async (prefix) => {
+      const entries: KeyAnswer[] = [];
+      for await (const entry of call.client.listAll({ prefix })) entries.push(entry);
+      return entries;
+    }),
+  snapshot: (call: Compound) =>
+    readEach(call, "snapshot", async (prefix) => (await call.client.snapshot({ prefix })).entries),
+  /** No key is a prefix of another, so its count is equivalent to a check that it exists. */
+  async count({ work, client, recorder }: Compound): Promise<void> {
+    const key = `${work.prefix}${work.rng.pick([...REGISTERS, ...COUNTERS])}`;
     const startNs = recorder.nowNs();
-    const found = await listing(work.stack, client, work.prefix);
-    for (const key of REGISTERS.map((name) => `${work.prefix}${name}`))
-      recorder.add(startNs, {
-        op: "get",
-        key,
-        status: "ok",
-        result: recorder.resultOf(found.get(key)),
-      });
+    const tried = await attempt(client.count({ prefix: key }));
+    work.stack.count(`history count: ${tried.status}`);
+    if (tried.status !== "ok") return;
+    recorder.add(startNs, {
+      op: "txn",
+      args: { checks: [{ key, expectNoneOf: [null] }], commands: [] },
+      status: "ok",
+      result: { ok: tried.value === 1 },
+    });
   },
   /** Only its last attempt can be applied, on the value that the function saw last. */
   async update({ client, recorder, key, value }: Compound): Promise<void> {

@@ -106,7 +106,7 @@ async function append(work: Work, { prefix, items }: Folder, writer: number): Pr
 }
 
 async function snapshotOf(client: Client, { prefix }: Folder): Promise<Listing> {
-  const { entries } = await client.snapshot({ prefix, read: "linearizable" });
+  const { entries } = await client.snapshot({ prefix });
   return new Map(entries.map((entry) => [entry.key, entry]));
 }
 

@@ -61,7 +61,7 @@ export const bulk: Actor = async (work) => {
   }));
   await work.rest(1_000);
   if (!(await stack.importKeys(client, entries))) return async () => {};
-  const counted = await attempt(client.count({ prefix, read: "linearizable" }));
+  const counted = await attempt(client.count({ prefix }));
   if (counted.status === "ok" && counted.value !== entries.length)
     stack.violation(`${entries.length} keys were imported, and ${counted.value} counted`);
   const overwrite = () =>

@@ -10,27 +10,22 @@ export function snapshots(states: States): Actor {
     while (await work.rest(500)) {
       const client = work.client();
       const taken = await attempt(
-        takeSnapshot(work, states, client, work.rng.pick(["local", "linearizable"])),
+        takeSnapshot(work, states, client, work.rng.pick(["local", undefined])),
       );
       work.stack.count(`snapshot: ${taken.status}`);
       if (taken.status === "ok") await attempt(continueFrom(work, states, client, taken.value));
     }
     return async (client) =>
-      void (await insist(work.stack, () => takeSnapshot(work, states, client, "linearizable")));
+      void (await insist(work.stack, () => takeSnapshot(work, states, client)));
   };
 }
 
-async function takeSnapshot(
-  { stack }: Work,
-  states: States,
-  client: Client,
-  read: "local" | "linearizable",
-) {
+async function takeSnapshot({ stack }: Work, states: States, client: Client, read?: "local") {
   const isFresh = states.freshness();
   const snapshot = await client.snapshot({ prefix: states.prefix, read });
   const values = valuesOf(snapshot.entries);
   states.check("a snapshot", values);
-  if (read === "linearizable" && !isFresh(values))
+  if (read === undefined && !isFresh(values))
     stack.violation(`a linearizable snapshot of ${states.prefix} lacks an acknowledged write`);
   return snapshot;
 }
