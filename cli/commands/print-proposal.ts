@@ -26,7 +26,7 @@ export function printProposal(
     return exit.done;
   }
   if (!asJson) note(`not done: ${reason(failed, checks)}`);
-  return failed.ok === false && failed.error === "notACounter" ? exit.error : exit.conditionNotMet;
+  return exit.conditionNotMet;
 }
 
 function reason(result: ResultJson, checks: TxnJson["checks"]): string {
@@ -36,8 +36,6 @@ function reason(result: ResultJson, checks: TxnJson["checks"]): string {
       return `the key is ${quote(result.current)}, version ${result.version}`;
     case "checkFailed":
       return `check ${result.failed} failed: the key ${quote(checks[result.failed]?.key ?? null)} is ${quote(result.current)}, version ${result.version}`;
-    case "notACounter":
-      return "the value of the key is not a 64-bit whole number";
     case "leaseNotFound":
       return "the lease has expired, was revoked, or was never granted in this cluster";
     default:

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// The error of every call matches exactly one of these two with [errors.Is].
+// The error of every call matches exactly one of these two with [errors.Is], except for the
+// [ErrLost] of [Lock.Unlock].
 var (
 	// ErrNothingHappened means that this call changed nothing, and never will.
 	ErrNothingHappened = errors.New("epoxy: nothing happened")

@@ -142,38 +142,41 @@ func TestPutWithTTL(t *testing.T) {
 	equal(t, p.liveLeases(), 1) // the first was released, and the third revoked
 }
 
-func TestReserveReportsAnEarlierLease(t *testing.T) {
-	ctx, _, key := setUp(t)
-	p := newProxy(t)
-	c := connect(t, Config{Timeout: time.Minute}, p.URL)
+func TestReserveWithoutLeaseRefusesOwnLeasedKey(t *testing.T) {
+	ctx, c, key := setUp(t)
 	lease := must(c.Grant(ctx, time.Hour))
-	version := must(c.Reserve(ctx, key, "paris", WithLease(lease))).Version
-	earlier := "unset"
-	check := func(want string, reads int) {
-		t.Helper()
-		before := len(p.requests("/v1/reads"))
-		// Programs may list the fields without their names, so the struct must not gain one.
-		equal(t, must(c.Reserve(ctx, key, "paris", WithEarlierLease(&earlier))), Reservation{"paris", true, version, 0})
-		equal(t, earlier, want)
-		equal(t, len(p.requests("/v1/reads"))-before, reads)
-	}
-	check(lease.ID(), 1)
-	p.script("/v1/reads", refuse)
-	check(lease.ID(), 2)
-	p.script("/v1/reads", refuse, refuse)
-	check("", 2)
+	must(c.Reserve(ctx, key, "paris", WithLease(lease)))
+	fails(t, errOf(c.Reserve(ctx, key, "paris")), "preconditionFailed", ErrNothingHappened)
+	equal(t, must(c.Get(ctx, key)).Lease, lease.ID())
+}
 
-	// The key moves to another lease between the write and the read.
-	direct := connect(t, Config{Timeout: time.Minute}, serverURL)
-	p.script("/v1/reads", refuse, func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+var forbid = respond(403, `"code":"forbidden"`)
+
+func TestReserveFailsIfOwnKeyCannotBeRead(t *testing.T) {
+	ctx, direct, key := setUp(t)
+	must(direct.Reserve(ctx, key, "paris"))
+	p := newProxy(t)
+	p.script("/v1/reads", forbid, forbid)
+	fails(t, errOf(connect(t, patient, p.URL).Reserve(ctx, key, "paris")), "forbidden", ErrNothingHappened)
+}
+
+func TestReserveFollowsAChangeAfterItsWrite(t *testing.T) {
+	for _, isConfirmed := range []bool{true, false} {
+		ctx, direct, key := setUp(t)
+		key = fmt.Sprint(key, isConfirmed)
+		lease := must(direct.Grant(ctx, time.Hour))
 		must(direct.Reserve(ctx, key, "paris", WithLease(lease)))
-		forward(w, r)
-	})
-	check("", 2)
-
-	version = must(c.CompareAndSwap(ctx, key, HasVersion(version+1), "paris")).Version
-	must(0, lease.Revoke(ctx))
-	check("", 1)
+		p := newProxy(t)
+		p.script("/v1/reads", forbid, func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+			if isConfirmed {
+				must(direct.Put(ctx, key, "paris"))
+			}
+			must(0, lease.Revoke(ctx))
+			forward(w, r)
+		})
+		held := must(connect(t, patient, p.URL).Reserve(ctx, key, "paris"))
+		equal(t, held, Reservation{"paris", true, must(direct.Get(ctx, key)).Version, 0})
+	}
 }
 
 func TestReserve(t *testing.T) {

@@ -193,6 +193,22 @@ func TestForeignWriteEndsLock(t *testing.T) {
 	endsWith(t, overwritten.Lease, ErrLost)
 }
 
+func TestUnlockReportsALossAndFreesTheKey(t *testing.T) {
+	ctx, c, name := setUp(t)
+	lock := must(c.Lock(ctx, name, long))
+	age(lock.Lease, time.Hour)
+	equal(t, errors.Is(lock.Unlock(ctx), ErrLost), true)
+	equal(t, must(c.Get(ctx, name)).Exists, false)
+}
+
+func TestSecondUnlockIsNoLoss(t *testing.T) {
+	ctx, c, name := setUp(t)
+	lock := must(c.Lock(ctx, name, long))
+	must(0, lock.Unlock(ctx))
+	age(lock.Lease, time.Hour)
+	equal(t, lock.Unlock(ctx), nil)
+}
+
 func TestLockWaitsForSemaphore(t *testing.T) {
 	ctx, direct, name := setUp(t)
 	slot := must(direct.Grant(ctx, time.Hour))

@@ -1,6 +1,9 @@
 package epoxy
 
-import "context"
+import (
+	"context"
+	"fmt"
+)
 
 // Reservation is the result of [Client.Reserve].
 type Reservation struct {
@@ -13,14 +16,12 @@ type Reservation struct {
 // Reserve gives a key to exactly one of the clients that offer a value, and tells all of them the
 // owner. Each client must offer a different value. A taken key is read locally, so a partitioned
 // datacenter may still name an owner that has released it. After [ErrOutcomeUnknown], repeat the
-// call. It takes [WithLease] and [WithEarlierLease].
+// call. It takes [WithLease]. A call without a lease that finds its own value on a lease fails with
+// the code preconditionFailed, because the key will expire.
 func (c *Client) Reserve(ctx context.Context, key, value string, opts ...Option) (Reservation, error) {
-	o, err := parseOptions("Reserve", opts, "WithLease", "WithLeaseID", "WithEarlierLease")
+	o, err := parseOptions("Reserve", opts, "WithLease", "WithLeaseID")
 	if err != nil {
 		return Reservation{}, err
-	}
-	if o.earlierLease != nil {
-		*o.earlierLease = ""
 	}
 	if markerLimit(value) > 0 {
 		return Reservation{}, invalid("the value %q is reserved for semaphores: use another one", value)
@@ -61,15 +62,23 @@ func (c *Client) Reserve(ctx context.Context, key, value string, opts ...Option)
 		// The condition allows this state, so the lease predates a restore (spec/LEASES.md 15a).
 		return Reservation{}, wireResult{Error: "leaseNotFound"}.err()
 	}
-	if !result.OK && o.earlierLease != nil {
-		// Nothing was written, so the key keeps any earlier lease. Only a read of the same version
-		// can name it, and the result stands if that read fails (spec/LEASES.md 16a).
+	if !result.OK {
+		// Nothing was written, so the key may be on an earlier lease. Only a read shows that
+		// (spec/LEASES.md 16a).
 		if found.Version != result.Version {
-			found, _ = c.read(ctx, key, &options{read: Linearizable}, true)
+			if found, err = c.Get(ctx, key); err != nil {
+				return Reservation{}, err
+			}
 		}
-		if found.Version == result.Version {
-			*o.earlierLease = found.Lease
+		if !found.Exists || found.Value != value {
+			return c.Reserve(ctx, key, value)
 		}
+		if found.Lease != "" {
+			return Reservation{}, &Error{Code: "preconditionFailed", Message: fmt.Sprintf(
+				"%q has this value, but expires with the lease %s: to keep it, call CompareAndSwap with HasVersion(%d)",
+				key, found.Lease, found.Version)}
+		}
+		result.Version = found.Version
 	}
 	mine := Reservation{Owner: value, IsMine: true, Version: result.Version}
 	if o.has("WithLease") {

@@ -152,9 +152,9 @@ test("a lock is checked although the timers of an earlier lock were dropped", as
   );
   await client.lock("job", () => {});
   request++;
-  await client.lock("job", async ({ signal }) => {
+  const locking = client.lock("job", async () => {
     await cluster.propose(1, { kind: "delete", key: "job" });
     await sleep(1_500);
-    assert.ok(signal.aborted);
   });
+  await assert.rejects(locking, { why: "deleted" });
 });

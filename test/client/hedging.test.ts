@@ -176,7 +176,7 @@ test("CLIENT 5: a refusal by consensus decides the call, though the other attemp
   const refused = (call, code: string) =>
     assertWithin(400, assert.rejects(call, { name: "NothingHappened", code }));
   await refused(clients[0].put("k", "v", { ifAbsent: true }), "preconditionFailed");
-  await refused(clients[1].add("k", 1, { mustApply: true }), "preconditionFailed");
+  await refused(clients[1].add("k", 1), "notACounter");
   await refused(
     clients[2].put("used", "otherwise", { idempotencyKey: "used" }),
     "idempotencyKeyReused",

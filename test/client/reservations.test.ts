@@ -3,7 +3,7 @@
  * in virtual time (spec/LEASES.md step 16a).
  */
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { describe, type TestContext, test } from "node:test";
 import { transformSync } from "esbuild";
 import { OutcomeUnknown } from "../../epoxy-client/src/client.ts";
 import { createHost } from "../../examples/reservations/host.ts";
@@ -52,63 +52,69 @@ test("only the owner gets the version, and a token only for a lease's handle", a
   assert.deepEqual(await paris.reserve("k", "paris", { lease: lease.id }), { ...mine, version: 3 });
   const bare = { lease: { id: lease.id } };
   assert.deepEqual(await paris.reserve("k", "paris", bare), { ...mine, version: 4 });
-  assert.deepEqual(await paris.reserve("k", "paris"), { ...mine, version: 4, lease: lease.id });
 });
 
-test("a call without a lease names the key's earlier lease, and leaves the key on it", async (t) => {
-  const { paris, tokyo } = await served(t);
-  const lease = await paris.lease({ ttlMs });
-  await paris.reserve("k", "paris", { lease });
-  const expected = { owner: "paris", isMine: true, version: 1, lease: lease.id };
-  for (const options of [{}, { idempotencyKey: "once" }])
-    assert.deepEqual(await tokyo.reserve("k", "paris", options), expected);
-  await lease.revoke();
-  assert.equal((await tokyo.reserve("k", "tokyo")).owner, "tokyo");
-});
+describe("a call without a lease that finds its own value", () => {
+  /** The key has a lease, and local reads are stale. `onRead` precedes the linearizable read. */
+  async function leased(t, onRead = (_stage, _reply) => {}) {
+    let isFirst = true;
+    const stage = await served(t, (app) =>
+      app.addHook("preHandler", async ({ url }, reply) => {
+        if (url.includes("read=local")) return reply.send(stale);
+        if (!url.includes("read=linearizable") || !isFirst) return;
+        isFirst = false;
+        return onRead({ ...stage, lease }, reply);
+      }),
+    );
+    const lease = await stage.paris.lease({ ttlMs });
+    const stale = { key: "k", value: "paris", version: 0, lease: lease.id };
+    await stage.paris.reserve("k", "paris", { lease });
+    return { ...stage, lease };
+  }
+  const mine = { owner: "paris", isMine: true };
 
-test("the earlier lease comes from a read of the result's version, whose failure is no error", async (t) => {
-  let onRead = (_reply) => {};
-  let reads = 0;
-  const { paris } = await served(t, (app) =>
-    app.addHook("preHandler", async ({ url }, reply) => {
-      if (!url.includes("?read=")) return;
-      reads++;
-      return onRead(reply);
-    }),
-  );
-  const [old, lease] = [await paris.lease({ ttlMs }), await paris.lease({ ttlMs })];
-  const mine = { owner: "paris", isMine: true, version: 2 };
-  await paris.reserve("k", "paris", { lease: old });
-  await paris.reserve("k", "paris", { lease });
-  reads = 0;
-  assert.deepEqual([await paris.reserve("k", "paris"), reads], [{ ...mine, lease: lease.id }, 1]);
+  for (const options of [{}, { idempotencyKey: "once" }]) {
+    const given = JSON.stringify(options);
+    test(`throws if the key has a lease, with ${given}`, async (t) => {
+      const { paris, lease } = await leased(t);
+      await assert.rejects(paris.reserve("k", "paris", options), {
+        name: "NothingHappened",
+        code: "preconditionFailed",
+        details: { current: "paris", version: 1, lease: lease.id },
+      });
+    });
 
-  const stale = { key: "k", value: "paris", version: 1, lease: old.id };
-  reads = 0;
-  onRead = (reply) => (reads === 1 ? reply.send(stale) : undefined);
-  assert.deepEqual([await paris.reserve("k", "paris"), reads], [{ ...mine, lease: lease.id }, 2]);
+    test(`succeeds if the key has become permanent meanwhile, with ${given}`, async (t) => {
+      const { paris } = await leased(t, async ({ tokyo }) => void (await tokyo.put("k", "paris")));
+      assert.deepEqual(await paris.reserve("k", "paris", options), { ...mine, version: 2 });
+    });
+  }
 
-  onRead = (reply) => reply.code(503).send({ error: { code: "noQuorum", message: "no quorum" } });
-  assert.deepEqual(await paris.reserve("k", "paris"), mine);
-
-  const stop = new AbortController();
-  onRead = () => stop.abort();
-  const options = { idempotencyKey: "once", signal: stop.signal };
-  assert.deepEqual(await paris.reserve("k", "paris", options), mine);
-});
-
-test("a retry under an idempotency key neither reserves a released key, nor names a later lease", async (t) => {
-  const { paris, tokyo } = await served(t);
-  await paris.reserve("k", "paris");
-  const reserve = () => paris.reserve("k", "paris", { idempotencyKey: "once" });
-  const first = await reserve();
-  await paris.delete("k");
-  assert.deepEqual([await reserve(), await paris.get("k")], [first, null]);
-  await tokyo.reserve("k", "tokyo", {
-    lease: await tokyo.lease({ ttlMs }),
-    idempotencyKey: "next",
+  test("leaves the key on its lease", async (t) => {
+    const { paris, tokyo, lease } = await leased(t);
+    await assert.rejects(paris.reserve("k", "paris"));
+    await lease.revoke();
+    assert.equal(await tokyo.get("k"), null);
   });
-  assert.deepEqual(await reserve(), first);
+
+  test("starts again if the lease has ended meanwhile", async (t) => {
+    const { paris } = await leased(t, ({ lease }) => lease.revoke());
+    assert.deepEqual(await paris.reserve("k", "paris"), { ...mine, version: 3 });
+  });
+
+  test("fails if the key cannot be read", async (t) => {
+    const error = { code: "forbidden", message: "forbidden" };
+    const { paris } = await leased(t, (_, reply) => reply.code(403).send({ error }));
+    await assert.rejects(paris.reserve("k", "paris"), { code: "forbidden" });
+  });
+
+  test("neither claims nor reserves a released key in a retry under an idempotency key", async (t) => {
+    const { paris, lease } = await leased(t);
+    const reserve = () => paris.reserve("k", "paris", { idempotencyKey: "once" });
+    await assert.rejects(reserve());
+    await lease.revoke();
+    await assert.rejects(reserve(), { details: { current: null, version: 2 } });
+  });
 });
 
 test("a put on the reservation's version makes it permanent, unless its lease has ended", async (t) => {

@@ -87,12 +87,10 @@ async function useStreams(client, prefix) {
 
 /** The holder learns of the deletion from a timer in the background. */
 async function useLocks(client, name) {
-  let lost;
-  await client.lock(name, { ttlMs: 600_000 }, async ({ signal }) => {
+  const locking = client.lock(name, { ttlMs: 600_000 }, async ({ signal }) => {
     const aborted = new Promise((resolve) => signal.addEventListener("abort", resolve));
     await client.delete(name);
     await aborted;
-    lost = signal.reason.why;
   });
-  return { lost };
+  return { lost: await locking.catch((error) => error.why) };
 }

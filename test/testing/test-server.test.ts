@@ -153,7 +153,7 @@ describe("advanceTime", () => {
 
   test("takes a lock from its holder, unless its lease is kept", async (t) => {
     const { server, client, read } = await started(t);
-    await client.lock("job", { ttlMs: HOUR_MS }, async ({ lease, signal }) => {
+    const locking = client.lock("job", { ttlMs: HOUR_MS }, async ({ lease, signal }) => {
       const lost = once(signal, "abort");
       await server.advanceTime(WEEK_MS, { keep: [lease] });
       await server.advanceTime(WEEK_MS, { keep: [lease.id] });
@@ -161,8 +161,8 @@ describe("advanceTime", () => {
       await server.advanceTime(HOUR_MS);
       assert.equal(await read("job"), null);
       await lost;
-      assert.equal(signal.reason.why, "deleted");
     });
+    await assert.rejects(locking, { why: "deleted" });
   });
 });
 

@@ -1,7 +1,6 @@
 import asyncio
 import pickle
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import astuple
 
 import pytest
 from support import GRANT, READ, WRITE, Reply, lease_exists, until
@@ -155,30 +154,32 @@ def test_reserve(db, proxied, proxy, key):
     assert not proxy.seen(WRITE)
 
 
-def test_reserve_reports_an_earlier_lease(db, proxied, proxy, key):
-    def reserve(*faults):
-        proxy.requests.clear()
-        proxy.next[READ] = list(faults)
-        held = proxied.reserve(key, "paris")
-        assert held == Reservation(b"paris", True, version)
-        assert astuple(held) == (b"paris", True, version, None)
-        return held.lease, len(proxy.seen(READ))
-
-    def move_before_second_read(request):
-        if request.route == READ:
-            db.reserve(key, "paris", lease=lease)
-
-    refusal = Reply(403, "forbidden")
+def test_reserve_without_a_lease_refuses_its_own_leased_key(db, key):
     with db.lease(600) as lease:
-        version = db.reserve(key, "paris", lease=lease).version
-        assert reserve() == (lease.id, 1)
-        assert reserve(refusal) == (lease.id, 2)
-        assert reserve(refusal, refusal) == (None, 2)
-        proxy.always = move_before_second_read
-        assert reserve(refusal) == (None, 2)
-        proxy.always = lambda request: None
-        version = db.compare_and_swap(key, Version(version + 1), "paris").version
-    assert reserve() == (None, 2)
+        db.reserve(key, "paris", lease=lease)
+        with pytest.raises(NothingHappened, match=f"preconditionFailed.*{lease.id}"):
+            db.reserve(key, "paris")
+    assert db.get(key) is None
+
+
+def test_reserve_fails_if_it_cannot_read_its_own_key(db, proxied, proxy, key):
+    db.reserve(key, "paris")
+    proxy.next[READ] = [Reply(403, "forbidden")] * 2
+    with pytest.raises(NothingHappened, match="forbidden"):
+        proxied.reserve(key, "paris")
+
+
+@pytest.mark.parametrize("change", ["confirmed", "revoked"])
+def test_reserve_follows_a_change_after_its_write(db, proxied, proxy, key, change):
+    def change_before_read(request):
+        if request.route == READ and request.body["read"] == "linearizable":
+            db.put(key, "paris") if change == "confirmed" else lease.revoke()
+
+    with db.lease(600) as lease:
+        db.reserve(key, "paris", lease=lease)
+        proxy.next[READ], proxy.always = [Reply(403, "forbidden")], change_before_read
+        held = proxied.reserve(key, "paris")
+    assert held == Reservation(b"paris", True, db.get_entry(key).version)
 
 
 def test_reserve_with_a_lease_has_growing_tokens(db, key):

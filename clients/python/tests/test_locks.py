@@ -20,6 +20,7 @@ from support import (
 from epoxy_kv import (
     AsyncClient,
     Client,
+    LockLost,
     NothingHappened,
     OutcomeUnknown,
     Put,
@@ -136,21 +137,38 @@ def test_an_election(db, key):
 
 
 @pytest.mark.parametrize("why", ["deleted", "replaced"])
-def test_a_foreign_write_is_a_loss(db, key, why, monkeypatch, caplog):
+def test_a_foreign_write_is_a_loss(db, key, why, monkeypatch):
     monkeypatch.setattr(_locks, "POLL_SECONDS", 0.05)
-    with db.lock(key, ttl=LONG) as released:
-        assert released.why is None
-    with db.lock(key, ttl=LONG) as lock:
+    with pytest.raises(LockLost) as raised, db.lock(key, ttl=LONG) as lock:
         db.delete(key) if why == "deleted" else db.put(key, "locked")
         assert lock.lost.wait(120) and not lock.valid
-    assert (released.why, lock.why) == ("ended", why)
-    assert caplog.messages == [f"the lock {key.encode()!r} was lost ({why})"]
+    assert raised.value.why == lock.why == why
 
 
-def test_a_release_after_a_pause_reports_the_loss(db, key, skip_time, caplog):
-    with db.lock(key, ttl=LONG) as lock:
+def test_a_block_that_outlasts_its_lock_raises_and_frees_the_key(db, key, skip_time):
+    with pytest.raises(LockLost, match="expiring"), db.lock(key, ttl=LONG):
         skip_time(LONG)
-    assert lock.why == "expiring" and len(caplog.messages) == 1
+    assert db.get(key) is None
+
+
+def test_the_release_of_a_lost_leadership_raises(db, key, skip_time):
+    leadership = db.elect(key, "me", ttl=LONG)
+    skip_time(LONG)
+    with pytest.raises(LockLost):
+        leadership.release()
+
+
+def test_a_loss_does_not_replace_the_error_of_the_block(db, key, skip_time):
+    with pytest.raises(KeyError), db.lock(key, ttl=LONG):
+        skip_time(LONG)
+        raise KeyError
+
+
+def test_a_block_may_go_on_after_its_own_release(db, key, skip_time):
+    with db.lock(key, ttl=LONG) as lock:
+        lock.release()
+        skip_time(LONG)
+    assert lock.why == "ended"
 
 
 @pytest.mark.parametrize("call", ["lock", "elect", "lease"])
@@ -256,7 +274,7 @@ def test_stuck_calls_are_limited_and_delay_nothing_of_a_lock(db, proxy, key, ski
             await asyncio.to_thread(until, lambda: lock._seconds_left() > LONG / 2)
             db.delete(key)
             await asyncio.wait_for(lock.lost.wait(), 120)
-            assert await lock.release() and len(proxy.seen(WRITE)) == limit
+            assert await lock.revoke() and len(proxy.seen(WRITE)) == limit
             proxy.always = lambda _: None
             proxy.disconnect()
             await asyncio.gather(*calls)
@@ -312,7 +330,8 @@ def test_asyncio_waits_for_a_loss(url, key):
             await asyncio.wait_for(lock.lost.wait(), 120)
             assert not lock.valid
 
-    asyncio.run(main())
+    with pytest.raises(LockLost, match="deleted"):
+        asyncio.run(main())
 
 
 def test_a_dead_semaphores_marker_is_cleared(db, key):

@@ -129,6 +129,18 @@ describe("the client contract", {
       }
     });
 
+  for (const op of ["lock", "elect"])
+    test(`every client reports a loss when it releases the result of ${op}`, async (t) => {
+      const losing = startAtVoters(t).map(async (driver) => {
+        const key = `lost/${op}/${driver.language}`;
+        const held = await driver.call({ op, key, ...(op === "elect" && { value: "me" }) });
+        await driver.call({ op: "delete", key });
+        await until("the holder is notified", () => held.events.length > 0);
+        assert.equal((await held.release()).lost, true, driver.language);
+      });
+      await Promise.all(losing);
+    });
+
   test("every client sees the leaders that the others elect", async (t) => {
     const drivers = startAtVoters(t);
     const key = "election";

@@ -278,6 +278,6 @@ async function restore(
     client.elect(lock, "after the restore", { ttlMs: 3_000 }),
   );
   holdings.acquired(lock, first, { startedMs: stack.runtime.nowMs(), isBroken: false });
-  await insist(stack, () => first.end());
+  await insist(stack, () => first.lease.revoke());
   await Promise.all([old.close(), client.close()]);
 }

@@ -3,7 +3,7 @@
 from ._blocking import Client, Lease, Lock, Watch
 from ._client import AsyncClient
 from ._commands import Add, Check, Command, Delete, Get, Put, Version
-from ._errors import EpoxyError, NothingHappened, OutcomeUnknown
+from ._errors import EpoxyError, LockLost, NothingHappened, OutcomeUnknown
 from ._leases import AsyncLease
 from ._locks import AsyncLock
 from ._results import Entry, Event, Reservation, Result
@@ -25,6 +25,7 @@ __all__ = [
     "Get",
     "Lease",
     "Lock",
+    "LockLost",
     "NothingHappened",
     "OutcomeUnknown",
     "Put",

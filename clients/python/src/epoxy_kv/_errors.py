@@ -25,3 +25,18 @@ class NothingHappened(EpoxyError):
 
 class OutcomeUnknown(EpoxyError):
     """The write may have been applied, or may still be. Do not treat this as a failure."""
+
+
+class LockLost(Exception):
+    """A lock or a leadership was lost before its release, and `why` gives the cause.
+
+    The work has run, perhaps beside another holder. This is no `EpoxyError`, so that a handler
+    which repeats failed calls does not repeat that work.
+    """
+
+    def __init__(self, name: bytes, why: str) -> None:
+        super().__init__(name, why)
+        self.name, self.why = name, why
+
+    def __str__(self) -> str:
+        return f"the lock {self.name!r} was lost before its release ({self.why})"

@@ -1,7 +1,6 @@
 """Leases that renew themselves, and keys with a TTL (steps 10, 11 and 13)."""
 
 import asyncio
-import logging
 import threading
 from contextlib import nullcontext, suppress
 from typing import Literal, Self
@@ -17,8 +16,6 @@ LOST_AFTER = 0.88
 """The part of the TTL after which a lease counts as lost. The holder has a tenth left to stop."""
 
 Why = Literal["expiring", "revoked", "deleted", "replaced", "ended", "closed"]
-
-logger = logging.getLogger("epoxy_kv")
 
 
 async def revoke(transport: Transport, lease: str) -> bool:
@@ -198,8 +195,6 @@ class AsyncLease:
 
     def _end(self, why: Why) -> None:
         self._why = self.why or why
-        if self._why not in ("ended", "closed") and not self._lost.is_set():
-            logger.warning("%s was lost (%s)", self._title, self._why)
         self._lost.set()
         self._lost_for_threads.set()
         self._transport.tasks.on_close.discard(self._on_close)

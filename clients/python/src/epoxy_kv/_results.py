@@ -1,7 +1,7 @@
 """What calls return."""
 
 from dataclasses import dataclass
-from typing import ClassVar, Literal
+from typing import Literal
 
 from ._wire import Json, decode, decode_optional
 
@@ -36,18 +36,12 @@ class Result:
 
 @dataclass(frozen=True)
 class Reservation:
-    """Only the owner gets `version`, and the fencing `token` if it passed a lease object.
-
-    `lease` is the id of the lease that the key is still attached to, if a call without a lease has
-    found its own value. It is also None if the key has changed since, or could not be read.
-    """
+    """Only the owner gets `version`, and the fencing `token` if it passed a lease object."""
 
     owner: bytes
     is_mine: bool
     version: int | None = None
     token: int | None = None
-    # Set on the instance, but not a field, because programs compare and unpack the four above.
-    lease: ClassVar[str | None] = None
 
     def __bool__(self) -> bool:
         return self.is_mine

@@ -157,7 +157,11 @@ func (r request) run(ctx context.Context) (reply, error) {
 		return reply{}, nil
 	case "release":
 		release, _ := releases.Load(r.Handle)
-		return reply{}, release.(func(context.Context) error)(ctx)
+		err := release.(func(context.Context) error)(ctx)
+		if errors.Is(err, epoxy.ErrLost) {
+			return reply{"lost": true}, nil
+		}
+		return reply{}, err
 	}
 	panic("there is no op " + r.Op)
 }

@@ -9,7 +9,7 @@ import traceback
 from base64 import b64decode, b64encode
 from pathlib import Path
 
-from epoxy_kv import Check, Client, EpoxyError, OutcomeUnknown, Put
+from epoxy_kv import Check, Client, EpoxyError, LockLost, OutcomeUnknown, Put
 
 settings = json.loads(sys.argv[1])
 tls = ssl.create_default_context(cafile=settings.get("caFile"))
@@ -88,7 +88,10 @@ def run(id, request):
             releases[id] = watch.close
             spawn(forward, id, watch)
         case "release":
-            releases[request["handle"]]()
+            try:
+                releases[request["handle"]]()
+            except LockLost:
+                return {"lost": True}
         case op:
             raise ValueError(f"there is no op {op}")
     return {}

@@ -110,8 +110,13 @@ async function run(id: number, request: Request): Promise<object> {
     case "isValid":
       return { ok: handles.get(handle)?.isValid?.() };
     case "release":
-      await handles.get(handle)?.release();
-      return {};
+      try {
+        await handles.get(handle)?.release();
+        return {};
+      } catch (error) {
+        if (error.name !== "AbortError") throw error;
+        return { lost: true };
+      }
     default:
       throw new Error(`there is no op ${op}`);
   }

@@ -2,7 +2,12 @@
  * The record of who held which lock, and the checks of spec/LEASES.md L2, L7 and step 23a. It
  * outlives restores.
  */
-import type { Holding } from "../../../../epoxy-client/src/client.ts";
+import type {
+  Client,
+  Holding,
+  LockHandle,
+  LockOptions,
+} from "../../../../epoxy-client/src/client.ts";
 import type { Stack } from "../stack.ts";
 
 export type Holdings = ReturnType<typeof createHoldings>;
@@ -20,6 +25,28 @@ type How = {
   readonly limit?: number;
   readonly handOver?: "client" | "route";
 };
+
+/** Like `client.lock`, but a loss is no error. Only a call that hides its loss is a violation. */
+export async function lockChecked(
+  stack: Pick<Stack, "count" | "violation">,
+  client: Client,
+  name: string,
+  options: LockOptions,
+  work: (held: LockHandle) => Promise<void>,
+): Promise<void> {
+  let ended: { signal: AbortSignal; isValid: boolean } | undefined;
+  try {
+    await client.lock(name, options, async (held) => {
+      await work(held);
+      ended = { signal: held.signal, isValid: held.isValid() };
+    });
+    if (!ended.isValid && ended.signal.reason.why !== "closed")
+      stack.violation(`lock returned as usual, though ${name} was lost`);
+  } catch (error) {
+    if (ended === undefined || error !== ended.signal.reason) throw error;
+    stack.count("lock: lost");
+  }
+}
 
 export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runtime">) {
   const byName = new Map<string, Acquired[]>();

@@ -2,8 +2,8 @@
  * Locks and elections: contenders, an operator who breaks a lock, and a standby that must take
  * over.
  */
-import type { Client, Holding } from "../../../../epoxy-client/src/client.ts";
-import type { Holdings } from "./holdings.ts";
+import type { Client, Holding, LockHandle } from "../../../../epoxy-client/src/client.ts";
+import { type Holdings, lockChecked } from "./holdings.ts";
 import { type Actor, attempt, eventually, insist, type Work } from "./work.ts";
 
 /**
@@ -34,7 +34,7 @@ export function contenders(holdings: Holdings, name: string): Actor {
           // It ignores its signal, as a paused process would.
           await work.rest(rng.pick([300, 300, 5_000]));
         };
-        await attempt(client.lock(name, options, hold));
+        await attempt(lockChecked(stack, client, name, options, hold));
       }
     };
     await Promise.all([lane(), lane(), lane()]);
@@ -66,9 +66,9 @@ export function brokenLocks(holdings: Holdings): Actor {
             `the holder of ${name} was not notified of the ${how}, though it is connected`,
           );
         stack.count(`lock: ${how}`);
-        if (next !== null) await attempt(next.end());
+        if (next !== null) await attempt(next.lease.revoke());
       }
-      await attempt(held.end());
+      await attempt(held.lease.revoke());
     }
     return async () => {};
   };
@@ -103,7 +103,7 @@ export const handovers: Actor = async (work) => {
     }
   });
   const checking = checkObserver(work, observer, seen);
-  let leader = null as Holding | null;
+  let leader = null as LockHandle | null;
   while (!work.stopped.aborted) {
     const client = work.client();
     let isOver = false;
@@ -113,7 +113,7 @@ export const handovers: Actor = async (work) => {
       isOver = true;
     });
     if (leader !== null) await work.rest(3_000);
-    const hasResigned = leader !== null && (await attempt(leader.end())).status === "ok";
+    const hasResigned = leader !== null && (await attempt(leader.lease.revoke())).status === "ok";
     if (hasResigned && (await staysUnaware(work, client, name, () => isOver)))
       stack.violation(
         `a standby still waits for ${name} long after its leader resigned, though its client reads the key`,
@@ -127,7 +127,7 @@ export const handovers: Actor = async (work) => {
     seen.handovers++;
   }
   await checking;
-  if (leader !== null) await attempt(leader.end());
+  if (leader !== null) await attempt(leader.lease.revoke());
   return async (client) => {
     await insist(stack, () => client.put(name, "last"));
     if (!(await eventually(stack, () => observed === "last")))

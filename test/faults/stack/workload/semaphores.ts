@@ -3,7 +3,7 @@
  * and are aborted, beside clients that do not queue.
  */
 import { createArrivals } from "./arrivals.ts";
-import type { Holdings } from "./holdings.ts";
+import { type Holdings, lockChecked } from "./holdings.ts";
 import { callRoute } from "./lock-route.ts";
 import { type Actor, attempt, eventually, listing, shortTimeout } from "./work.ts";
 
@@ -43,7 +43,9 @@ export function queuers(
         };
         const handOver = ordered && limit === 1 ? "client" : undefined;
         const how = { startedMs, limit, ordered, handOver };
-        const tried = await attempt(client.lock(name, options, (held) => hold(held, how)));
+        const tried = await attempt(
+          lockChecked(stack, client, name, options, (held) => hold(held, how)),
+        );
         stack.count(
           `${limit > 1 ? "semaphore" : "queue"}: ${tried.status === "ok" ? "acquired" : tried.error.code}`,
         );
