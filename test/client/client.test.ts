@@ -55,7 +55,7 @@ test("a refused request is retried under the same idempotency key", async (t) =>
 });
 
 test("throttles writes to an overloaded server, but not other requests", async (t) => {
-  const isWrite = ({ method }: Seen) => method === "PUT";
+  const isWrite = ({ method }: Seen) => method === "POST";
   const { url, seen } = virtualStub(t, (one) => (isWrite(one) ? error(429, "overloaded") : done));
   const client = virtualClient(t, { endpoints: [url], timeoutMs: 2_000, maxAttempts: 4 });
   const results = await Promise.allSettled(Array.from({ length: 100 }, () => client.put("k", "v")));
@@ -297,7 +297,7 @@ test("a prefix may be any bytes", async (t) => {
   await client.list({ prefix: "a b+c" });
   assert.deepEqual(
     seen.map(({ url }) => url),
-    ["/v1/kv?prefix=%FF%26a&limit=5", "/v1/kv?prefix=a%20b%2Bc"],
+    ["/v1/kv?prefix=%FF%26a&limit=5&read=linearizable", "/v1/kv?prefix=a%20b%2Bc&read=linearizable"],
   );
 });
 

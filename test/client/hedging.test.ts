@@ -45,7 +45,7 @@ for (const fault of ["frozen", "partitioned"] as const) {
       await other.put("result", "of the last holder");
       await holder.release();
       await assertWithin(600, waiting);
-      assert.deepEqual(keysOf(await client.list({ prefix: "result" })), ["result"]);
+      assert.deepEqual(keysOf(await client.list({ prefix: "result", read: "local" })), ["result"]);
     });
 }
 
@@ -95,8 +95,7 @@ test("CLIENT 1: only the requests that the mode names are hedged", async (t) => 
     [{ hedge: "all" }, (client) => client.get("k", { maxAgeMs: 1_000 }), [1, 2]],
     [{ hedge: "all" }, (client) => client.get("k", { read: "local" }), [1]],
     [{ hedge: "all" }, (client) => client.get("k", { read: "optimistic" }), [1]],
-    [{ hedge: "all" }, (client) => client.list(), [1]],
-    [{ hedge: "all" }, (client) => client.deletePrefix("p/"), [1]],
+    [{ hedge: "all" }, (client) => client.list({ read: "local" }), [1]],
     [{ hedge: "all" }, (client) => client.put("large", "v".repeat(20_000)), [1]],
     [{}, () => connect({ hedge: "all" }).put("before the cluster id is known", "v"), [1]],
   ];
@@ -236,7 +235,7 @@ test("CLIENT 7: by default, writes stay at a slow server after a hedged read", a
   await client.get("k");
   await client.put("new", "v");
   assert.deepEqual(sent, [1, 2, 1]);
-  assert.deepEqual(keysOf(await client.list({ prefix: "new" })), ["new"]);
+  assert.deepEqual(keysOf(await client.list({ prefix: "new", read: "local" })), ["new"]);
 });
 
 test("CLIENT 7 and 8: local reads follow hedged writes, and return only once the first server is fast again", async (t) => {
@@ -247,7 +246,7 @@ test("CLIENT 7 and 8: local reads follow hedged writes, and return only once the
     for (let i = 0; i < seconds; i++) {
       const key = `new/${count++}/`;
       await assertWithin(400, client.put(key, "v"));
-      assert.deepEqual(keysOf(await client.list({ prefix: key })), [key]);
+      assert.deepEqual(keysOf(await client.list({ prefix: key, read: "local" })), [key]);
       await sleep(1_000);
     }
     return sent.splice(0);
@@ -264,7 +263,7 @@ test("CLIENT 8: a client that has stopped writing returns too", async (t) => {
   before[1] = () => sleep(500);
   await client.put("k", "v");
   await sleep(31_000);
-  await client.list();
+  await client.list({ read: "local" });
   assert.deepEqual(sent, [1, 2, 1]);
 });
 
@@ -279,12 +278,12 @@ test("CLIENT 9: a watch and the lists after its gaps miss no change when the cli
   await events.next();
   before[1] = () => sleep(500);
   await client.put("moves the client", "v");
-  const seen = keysOf(await client.list({ prefix: "w/" }));
+  const seen = keysOf(await client.list({ prefix: "w/", read: "local" }));
   assert.deepEqual(seen, []);
   cluster.intercept(null);
   void (async () => {
     for await (const { data } of events)
-      seen.push(...(data === null ? keysOf(await client.list({ prefix: "w/" })) : [data.key]));
+      seen.push(...(data === null ? keysOf(await client.list({ prefix: "w/", read: "local" })) : [data.key]));
   })();
   await until("the watcher has the key", () => seen.includes("w/early"));
 });

@@ -94,7 +94,7 @@ def test_txn(db, key):
     assert db.get(f"{key}/n") == b"2"
 
 
-@pytest.mark.parametrize("mode", [{}, {"read": "linearizable"}, {"max_age": 5}])
+@pytest.mark.parametrize("mode", [{}, {"read": "local"}, {"max_age": 5}])
 def test_list_reads_every_page(proxied, proxy, key, mode):
     keys = [f"{key}/{n}".encode() for n in range(7)]
     proxied.txn([], [Put(k, "v") for k in keys])

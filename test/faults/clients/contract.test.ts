@@ -100,7 +100,7 @@ describe("the client contract", {
         await writer.call({ op: "put", key, value: bytes });
         for (const [i, reader] of drivers.entries()) {
           assert.equal((await reader.call({ op: "get", key })).value, bytes);
-          const { entries } = await reader.call({ op: "list", key, read: "linearizable" });
+          const { entries } = await reader.call({ op: "list", key });
           assert.deepEqual([entries?.[0].key, entries?.[0].value], [key, bytes]);
           await until("the watch yields the key", () => watches[i].events.at(-1)?.key === key);
           assert.equal(watches[i].events.at(-1)?.value, bytes);
@@ -213,8 +213,7 @@ describe("the client contract", {
     const driver = start(t, language, { endpoints: [url] });
     const isLocal = ({ text }: Seen, exists: boolean) =>
       /^GET \/v1\/watch|(read=|"read": ?")local|maxAgeMs/.test(text) ||
-      (exists && text.includes("optimistic")) ||
-      (text.startsWith("GET /v1/kv?") && !text.includes("linearizable"));
+      (exists && text.includes("optimistic"));
     const put = { op: "put" };
     /** The name in the page, the call, and a call that precedes it. */
     const calls: [string, Request, Request?][] = [
@@ -230,7 +229,7 @@ describe("the client contract", {
       ["`get` with `maxAgeMs`", { op: "get", maxAgeMs: 60_000 }, put],
       ["`list`", { op: "list" }, put],
       ["`list` with `maxAgeMs`", { op: "list", maxAgeMs: 60_000 }, put],
-      ["linearizable `list`", { op: "list", read: "linearizable" }, put],
+      ["local `list`", { op: "list", read: "local" }, put],
       ["`reserve` of a free key", { op: "reserve", value: "mine" }],
       [
         "`reserve` of a taken key",
