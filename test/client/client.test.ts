@@ -297,7 +297,10 @@ test("a prefix may be any bytes", async (t) => {
   await client.list({ prefix: "a b+c" });
   assert.deepEqual(
     seen.map(({ url }) => url),
-    ["/v1/kv?prefix=%FF%26a&limit=5&read=linearizable", "/v1/kv?prefix=a%20b%2Bc&read=linearizable"],
+    [
+      "/v1/kv?prefix=%FF%26a&limit=5&read=linearizable",
+      "/v1/kv?prefix=a%20b%2Bc&read=linearizable",
+    ],
   );
 });
 

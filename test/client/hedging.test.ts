@@ -283,7 +283,11 @@ test("CLIENT 9: a watch and the lists after its gaps miss no change when the cli
   cluster.intercept(null);
   void (async () => {
     for await (const { data } of events)
-      seen.push(...(data === null ? keysOf(await client.list({ prefix: "w/", read: "local" })) : [data.key]));
+      seen.push(
+        ...(data === null
+          ? keysOf(await client.list({ prefix: "w/", read: "local" }))
+          : [data.key]),
+      );
   })();
   await until("the watcher has the key", () => seen.includes("w/early"));
 });

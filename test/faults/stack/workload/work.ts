@@ -102,8 +102,7 @@ export type Listing = ReadonlyMap<
 export function listing(stack: Stack, client: Client, prefix: string): Promise<Listing> {
   return insist(stack, async () => {
     const found = new Map();
-    for await (const { key, ...entry } of client.listAll({ prefix }))
-      found.set(key, entry);
+    for await (const { key, ...entry } of client.listAll({ prefix })) found.set(key, entry);
     return found;
   });
 }
