@@ -46,7 +46,7 @@ test("CLIENT 20: Chromium's copy of a request is refused", { skip: noBrowser }, 
 
     await t.test("an applied write has an unknown outcome", async () => {
       const error = await errorOf("storageFull", 'add("n", 5)');
-      const stored = String(replica.state.get("n")?.value);
+      const stored = Buffer.from(replica.state.get("n").value).toString();
       assert.deepEqual([error, copies, stored], ["OutcomeUnknown storageFull", 2, "5"]);
     });
     await t.test("a membership change has an unknown outcome", async () => {
