@@ -10,22 +10,19 @@ export const failoverOption =
 export function registerBackupCommands(program: Command): void {
   withClientOptions(program.command("backup <file>"))
     .description(
-      "write a consistent snapshot of one datacenter's keys while it serves (- for standard output)",
+      "write a consistent snapshot of all keys (- for standard output); exit code 4 without a quorum",
     )
-    .option(
-      "--strict",
-      "fail and keep the file if the backup would be stale, or if the file is another cluster's backup",
-    )
+    .option("--strict", "the default: fail unless the backup has every acknowledged write")
     .addOption(
       new Option(
         "--incomplete",
-        "save what is left in a datacenter that has lost records, and mark the file so",
+        "save what a datacenter has although it lacks a quorum or has lost records; replaces no backup",
       ).conflicts("strict"),
     )
     .option("--no-confirm", "do not count this backup for the alerts, as its reader may still fail")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy --api http://127.0.0.1:7120 backup epoxy.backup\n  epoxy backup - | gzip > epoxy.backup.gz",
+      "\nExamples:\n  epoxy --api http://127.0.0.1:7120 backup epoxy.backup\n  epoxy backup survivor.backup --incomplete\n  epoxy backup - | gzip > epoxy.backup.gz",
     )
     .action(async (...all) =>
       (await import("./backup.ts")).backup(...(all as unknown as [string, object, Command])),
@@ -44,7 +41,7 @@ export function registerBackupCommands(program: Command): void {
     .option("--failover <mode>", failoverOption)
     .option(
       "--bump-versions <n>",
-      "add this to the version of every key, so that versions read after the backup do not match again",
+      "add this to the version of every key, so that versions read after the backup do not match again (default: 1000000)",
     )
     .option(
       "--tokens-above <token>",

@@ -41,10 +41,7 @@ export type Target = {
  * Writes to a file beside the target, reads it back, and renames it. So only a complete backup
  * replaces an older one.
  */
-export function fileTarget(
-  { path, mode }: Extract<Place, { kind: "file" }>,
-  isStrict: boolean,
-): Target {
+export function fileTarget({ path, mode }: Extract<Place, { kind: "file" }>): Target {
   // Runs may overlap, so each has its own partial file.
   const part = `${path}.${randomBytes(4).toString("hex")}.part`;
   const onSignal = (signal: NodeJS.Signals) => {
@@ -65,8 +62,7 @@ export function fileTarget(
           name: `what ${from} sent`,
           read: () => createReadStream(part),
         });
-        if (await mayReplace(path, { head: found.head, before, isStrict }))
-          await rename(part, path);
+        if (await mayReplace(path, found.head, before)) await rename(part, path);
         return found;
       } finally {
         await rm(part, { force: true });
@@ -87,15 +83,11 @@ async function removeAbandoned(path: string): Promise<void> {
   }
 }
 
-/** `before` is the header that the file had when the download began. */
-type Replacement = {
-  readonly head: Head;
-  readonly before: Head | null;
-  readonly isStrict: boolean;
-};
-
-/** @throws CommandError if `isStrict` and the file is a backup of another cluster */
-async function mayReplace(path: string, { head, before, isStrict }: Replacement): Promise<boolean> {
+/**
+ * @param before the header that the file had when the download began
+ * @throws CommandError if the file is a backup that may be the only copy of its data
+ */
+async function mayReplace(path: string, head: Head, before: Head | null): Promise<boolean> {
   const current = await readBackupHead(path);
   if (current === null) return true;
   // The older file may have the only copy of the lost records.
@@ -104,16 +96,11 @@ async function mayReplace(path: string, { head, before, isStrict }: Replacement)
       `${path} is a backup already, which an incomplete one never replaces: choose another file`,
       exit.conditionNotMet,
     );
-  if (current.clusterId !== head.clusterId) {
-    const other = `a backup of another cluster (${current.clusterId}, not ${head.clusterId})`;
-    if (isStrict)
-      throw new CommandError(
-        `${path} is ${other}, so it was kept: move it, or choose another file`,
-        exit.conditionNotMet,
-      );
-    note(`Warning: ${path} was ${other}, and is replaced. With --strict, such a file is kept.`);
-    return true;
-  }
+  if (current.clusterId !== head.clusterId)
+    throw new CommandError(
+      `${path} is a backup of another cluster (${current.clusterId}, not ${head.clusterId}), so it was kept: move it, or choose another file`,
+      exit.conditionNotMet,
+    );
   const isOvertaken =
     current.takenAt !== before?.takenAt && current.takenAt > head.takenAt && current.stale !== true;
   if (isOvertaken)

@@ -1,18 +1,16 @@
-/** Backups that are interrupted, that overlap, or that come from older servers. */
+/** Backups that are interrupted or that overlap. */
 
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
 import { join } from "node:path";
-import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
-import { staleByDefault } from "../../server/backup/mark-stale.ts";
 import { backupLines, type Head } from "../../server/backup/write.ts";
 import { until } from "../support/wait.ts";
-import { runCli, startStub } from "./api-stub.ts";
+import { runCli } from "./api-stub.ts";
 import { begin } from "./partial-backup.ts";
 
 test("a backup exits with 4 and leaves no file if its connection breaks", async (t) => {
@@ -84,40 +82,4 @@ test("a backup deletes the partial files of killed runs, and no other file", asy
   }
   assert.equal((await runCli(args)).code, 0);
   assert.deepEqual(readdirSync(folder).sort(), ["epoxy.backup", ...others]);
-});
-
-for (const [status, code, why] of [
-  [503, "noQuorum", /it is noQuorum/],
-  [400, "badRequest", /too old to confirm/],
-] as const) {
-  test(`the command marks an older server's backup as stale if a linearizable list gets ${status}`, async (t) => {
-    const body = await backupWith();
-    const stub = await startStub(({ url }) => {
-      if (url === "/v1/backup") return { status: 200, body };
-      if (url.startsWith("/v1/kv?"))
-        return { status, body: { error: { code, message: `it is ${code}` } } };
-      return { status: 400, body: { error: { code: "badRequest" } } };
-    });
-    t.after(() => stub.close());
-    const ran = await runCli(["backup", "-", "--api", stub.url]);
-    assert.deepEqual([ran.code, ran.stdout], [0, await backupWith({ stale: true })]);
-    assert.match(ran.stderr, why);
-  });
-}
-
-test("marking a backup works with chunks of every size, and never gives a corrupt one a valid checksum", async () => {
-  const [original, marked, fresh] = await Promise.all(
-    [{}, { stale: true }, { stale: false }].map(backupWith),
-  );
-  const mark = (backup: string, size: number) => {
-    const bytes = Buffer.from(backup);
-    const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
-      bytes.subarray(i * size, (i + 1) * size),
-    );
-    return text(staleByDefault(Readable.from(chunks), "the backup"));
-  };
-  for (let size = 1; size <= original.length + 1; size++)
-    assert.equal(await mark(original, size), marked);
-  assert.equal(await mark(fresh, 50), fresh);
-  await assert.rejects(mark(original.replace("rich", "poor"), 50), /checksum/);
 });

@@ -16,19 +16,22 @@ test("a backup has an acknowledged write whose Commit has not arrived", async (t
   );
 });
 
-test("a datacenter that has not yet noticed its partition marks its backup as stale, or refuses with read=linearizable", async (t) => {
+test("a datacenter that has not yet noticed its partition refuses a backup, unless it may be incomplete", async (t) => {
   const { cluster, servers } = await virtualDatacenters(t);
   cluster.isolate(3);
-  const [plain, strict, mistyped] = await Promise.all(
-    ["", "?read=linearizable", "?read=fresh"].map((query) =>
+  const [incomplete, ...others] = await Promise.all(
+    ["?incomplete=true", "", "?read=linearizable", "?read=fresh"].map((query) =>
       servers[2].app.inject(`/v1/backup${query}`),
     ),
   );
-  assert.deepEqual([plain.statusCode, strict.statusCode, mistyped.statusCode], [200, 503, 400]);
-  assert.match(plain.body, /"stale":true/);
+  assert.deepEqual(
+    others.map(({ statusCode }) => statusCode),
+    [503, 503, 400],
+  );
+  assert.match(incomplete.body, /"stale":true/);
 });
 
-test("an export whose later page goes to a partitioned datacenter is reported as stale", async (t) => {
+test("an export by pages fails if a later page goes to a partitioned datacenter", async (t) => {
   const { cluster, urlOf } = await virtualDatacenters(t);
   const [healthy, behind] = [1, 3].map((datacenter) =>
     virtualClient(t, { endpoints: [urlOf(datacenter)] }),
@@ -38,7 +41,5 @@ test("an export whose later page goes to a partitioned datacenter is reported as
   const balanced = {
     list: (query) => (query.cursor === undefined ? healthy : behind).list({ ...query, limit: 1 }),
   };
-  const { keys, stale } = await exportPrefix(balanced, { onPage() {} });
-  assert.equal(keys, 1);
-  assert.match(stale, /This export is stale/);
+  await assert.rejects(exportPrefix(balanced, { snapshot: false, onPage() {} }), { status: 503 });
 });

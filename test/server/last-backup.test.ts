@@ -33,7 +33,7 @@ test("the last good backup", async (t) => {
     fetch(`${healthy}/v1/backup/confirm`, { method: "POST", headers, body: JSON.stringify(body) });
 
   await t.test("is not one that is stale, or that was sent but not saved", async () => {
-    assert.equal((await runAt([behind], "backup", file)).code, 0);
+    assert.equal((await runAt([behind], "backup", file, "--incomplete")).code, 0);
     assert.equal((await runAt([healthy], "backup", join(folder, "missing", "file"))).code, 1);
     assert.equal((await runAt([healthy], "backup", "-", "--no-confirm")).code, 0);
     assert.deepEqual(await times(), [0, 0]);

@@ -79,13 +79,22 @@ test("the scheduled backup", async (t) => {
   });
 
   await t.test(
-    "keeps only the newest stale backup, apart from the good ones, and fails",
+    "keeps only the newest incomplete backup, apart from the good ones, and fails",
     async () => {
       mkdirSync(at("stale"));
-      copyFileSync(at(old[0]), at("stale", old[0]));
+      await runAt([behind], "backup", at("stale", old[0]), "--incomplete");
       assert.deepEqual([await run(behind, 2), files(), files("stale").length], [1, old, 1]);
       assert.notEqual(files("stale")[0], old[0]);
       assert.equal(restoreAsInGuide().stdout, `restore ${old[2]}\n`);
+    },
+  );
+
+  await t.test(
+    "keeps an earlier incomplete backup that has more keys than the new one",
+    async () => {
+      await runAt([healthy], "backup", at("stale", old[0]), "--incomplete");
+      assert.deepEqual([await run(behind, 2), files("stale").length], [1, 2]);
+      assert.equal(files("stale")[0], old[0]);
     },
   );
 

@@ -10,9 +10,8 @@ import type { States } from "./states.ts";
 import { type Actor, attempt, insist, listing } from "./work.ts";
 
 /**
- * Writes two keys in one transaction, and takes backups. Each must be a consistent snapshot. Unless
- * it is marked as stale, it must also have every write that was acknowledged before it, at any
- * datacenter.
+ * Writes two keys in one transaction, and takes backups. Each must be a consistent snapshot, with
+ * every write that was acknowledged before it, at any datacenter.
  */
 export function backups(keep: (backup: Uint8Array) => void, states: States): Actor {
   return async (work) => {
@@ -33,13 +32,10 @@ export function backups(keep: (backup: Uint8Array) => void, states: States): Act
         }),
       );
       const { bytes } = await from.raw("/v1/backup").finally(() => writing);
-      const { values, isStale } = contentsOf(bytes);
+      const values = contentsOf(bytes);
       const missing = acknowledged.filter((key) => !values.has(key));
-      if (isStale) stack.count("stale backup");
-      else if (missing.length > 0)
-        stack.violation(
-          `a backup that is not marked as stale lacks the acknowledged write of ${missing[0]}`,
-        );
+      if (missing.length > 0)
+        stack.violation(`a backup lacks the acknowledged write of ${missing[0]}`);
       if (new Set(pair.map((key) => values.get(key))).size > 1)
         stack.violation("a backup has half of a transaction");
       states.check("a backup", values);
@@ -63,7 +59,7 @@ export async function checkRestored(
   client: Client,
   backup: Uint8Array,
 ): Promise<void> {
-  const expected = contentsOf(backup).values;
+  const expected = contentsOf(backup);
   const stored = await listing(stack, client, "");
   for (const key of new Set([...expected.keys(), ...stored.keys()])) {
     const found = stored.get(key);
@@ -76,15 +72,13 @@ export async function checkRestored(
 }
 
 /** @throws EpoxyError if the backup is corrupt or truncated */
-function contentsOf(backup: Uint8Array): {
-  readonly values: ReadonlyMap<string, string>;
-  readonly isStale: boolean;
-} {
+function contentsOf(backup: Uint8Array): ReadonlyMap<string, string> {
   const reader = createBackupParser("the backup");
   const values = new Map<string, string>();
   for (const [key, { value, lease }] of reader.take(backup)) {
     if (value === null || lease !== undefined || key === "") values.delete(key);
     else values.set(key, Buffer.from(value).toString("latin1"));
   }
-  return { values, isStale: reader.end().head.stale === true };
+  reader.end();
+  return values;
 }
