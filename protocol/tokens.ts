@@ -8,6 +8,12 @@ import { VERSIONS_OF_A_RESTORE } from "./members.ts";
 const BASE_STEP = 2 ** 20;
 
 /**
+ * What a restore adds to every version by default (LEASES 17). It is less than the step of the
+ * base, so tokens grow even if the next restore takes it back.
+ */
+export const RESTORE_BUMP = 1_000_000;
+
+/**
  * The highest base that a backup or an operator may name. It leaves about 2^48 for key versions
  * below 2^53.
  */

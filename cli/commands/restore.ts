@@ -5,6 +5,7 @@
 
 import { quantity } from "../../lib/input/quantity.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { RESTORE_BUMP } from "../../protocol/tokens.ts";
 import { checkBackup, type Source } from "../../server/backup/read.ts";
 import {
   type RestoreOptions,
@@ -40,7 +41,7 @@ export async function restore(file: string, options: Options): Promise<void> {
     );
   if (problems.length > 0) throw new EpoxyError("badRequest", problems.join("; "));
   const raise = {
-    bumpVersions: integer("--bump-versions", options.bumpVersions ?? "0", {
+    bumpVersions: integer("--bump-versions", options.bumpVersions ?? String(RESTORE_BUMP), {
       min: 0,
       max: BUMP_MAX,
     }),
@@ -66,7 +67,7 @@ async function restoreFrom(source: Source, { file, store, raise, isJson }: Given
   const { head, keys: expected } = await checkBackup(source);
   if (head.incomplete === true)
     note(
-      "Warning: this backup is marked as incomplete: if its datacenter had lost records, it lacks them. Check whether another backup has them before you form the cluster.",
+      "Warning: this backup is marked as incomplete: it lacks the writes that had not reached its datacenter, and any records that were lost there. Check whether another backup has them before you form the cluster.",
     );
   else if (head.stale === true)
     note(

@@ -13,7 +13,8 @@ import { startRedis } from "../support/redis.ts";
 import { bytes } from "../support/virtual-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
-test("--bump-versions raises keys, tombstones and the floor, --tokens-above the token base, and a bad number writes nothing", async (t) => {
+/** An empty Redis, and a backup with a key at version 3 and a tombstone at version 4. */
+async function setUp(t) {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const source = openMemoryStore({ disk: createMemoryDisk(), processId: "source" });
@@ -33,25 +34,35 @@ test("--bump-versions raises keys, tombstones and the floor, --tokens-above the 
   for await (const lines of backupLines(source, head, defaultLimits)) input += lines;
   const restore = (...options: string[]) =>
     runCli(["restore", "-", "--redis", redis.url, ...options], { input });
+  const stored = async () => {
+    const store = await openRedisStore({ url: redis.url, processId: "server", log: silentLog });
+    t.after(() => store.close());
+    const [key, deleted, members] = await store.read("value", ["key", "deleted", ""]);
+    return { versions: [key.version, deleted.version, members.note], tokenBase: members.version };
+  };
+  return { restore, stored };
+}
 
+for (const [flags, rise] of [
+  [[], 1_000_000],
+  [["--bump-versions", "5000000"], 5_000_000],
+  [["--bump-versions", "0"], 0],
+] as const)
+  test(`${["restore", ...flags].join(" ")} raises keys, tombstones and the floor by ${rise}`, async (t) => {
+    const { restore, stored } = await setUp(t);
+    const { code, stderr } = await restore(...flags);
+    assert.equal(code, 0, stderr);
+    assert.deepEqual((await stored()).versions, [rise + 3, rise + 4, rise]);
+  });
+
+test("--tokens-above raises the token base, and a bad number writes nothing", async (t) => {
+  const { restore, stored } = await setUp(t);
   const refused = await restore("--tokens-above", String(2 ** 53 - 1));
   assert.notEqual(refused.code, 0);
   assert.match(refused.stderr, /--tokens-above/);
 
   const token = 5_000_000_000_000_001;
-  const { code, stderr } = await restore(
-    "--bump-versions",
-    "1000000",
-    "--tokens-above",
-    String(token),
-  );
+  const { code, stderr } = await restore("--tokens-above", String(token));
   assert.equal(code, 0, stderr);
-  const store = await openRedisStore({ url: redis.url, processId: "server", log: silentLog });
-  t.after(() => store.close());
-  const [key, deleted, members] = await store.read("value", ["key", "deleted", ""]);
-  assert.deepEqual(
-    [key?.version, deleted?.version, members?.note],
-    [1_000_003, 1_000_004, 1_000_000],
-  );
-  assert.ok((members?.version ?? 0) > token);
+  assert.ok((await stored()).tokenBase > token);
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { pino } from "pino";
 import { buildGateway } from "../../consul/gateway.ts";
+import { RESTORE_BUMP } from "../../protocol/tokens.ts";
 import { virtualAgent, virtualClient, virtualRuntime } from "../support/clients.ts";
 import { restoreInto } from "../support/restore.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -30,7 +31,7 @@ export async function consulCluster(t, deps = {}, token = null, clusterOptions =
 export async function restoredGateway(t, backup) {
   const cluster = await createMemoryCluster({ datacenters: 1 });
   t.after(() => cluster.stop());
-  await restoreInto(cluster, backup);
+  await restoreInto(cluster, backup, { bumpVersions: RESTORE_BUMP });
   await cluster.begin();
   const { replica, store } = cluster.process(1);
   return virtualGateway(t, { endpoints: [(await virtualServer(t, { replica, store })).url] });

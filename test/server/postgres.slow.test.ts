@@ -266,7 +266,8 @@ test("a backup of Redis restores into PostgreSQL, and the reverse", async (t) =>
   const digest = await digestOf(redis.url);
 
   const url = `${postgres.url}?schema=restored`;
-  const restored = await epoxy("restore", ofRedis, "--store", url);
+  const sameVersions = ["--bump-versions", "0"];
+  const restored = await epoxy("restore", ofRedis, "--store", url, ...sameVersions);
   assert.match(restored.stdout, /^4 keys, .*the digest fits\.$/m, restored.stderr);
   assert.match(restored.stdout, /on this PostgreSQL schema \(epoxy start --store URL/);
   assert.equal(await digestOf(url), digest);
@@ -283,7 +284,7 @@ test("a backup of Redis restores into PostgreSQL, and the reverse", async (t) =>
   assert.deepEqual(entriesOf(ofPostgres), entriesOf(ofRedis));
   assert.ok(entriesOf(ofPostgres).includes('{"key":"deleted","value":null,"version":2}'));
 
-  const back = await epoxy("restore", ofPostgres, "--store", `${redis.url}/1`);
+  const back = await epoxy("restore", ofPostgres, "--store", `${redis.url}/1`, ...sameVersions);
   assert.equal(back.code, 0, back.stderr);
   assert.equal(await digestOf(`${redis.url}/1`), digest);
 });

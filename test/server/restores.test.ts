@@ -8,7 +8,12 @@ import { Readable } from "node:stream";
 import { describe, type TestContext, test } from "node:test";
 import type { RestoreOptions } from "../../proposals/backup/restore.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
-import { newTokenBase, restoredVersion, TOKEN_BASE_MAX } from "../../protocol/tokens.ts";
+import {
+  newTokenBase,
+  RESTORE_BUMP,
+  restoredVersion,
+  TOKEN_BASE_MAX,
+} from "../../protocol/tokens.ts";
 import { checkBackup, type Source } from "../../server/backup/read.ts";
 import { backupLines } from "../../server/backup/write.ts";
 import { restoreInto } from "../support/restore.ts";
@@ -82,6 +87,19 @@ describe("restores", () => {
       const next = await start(t, backup);
       tokens.push(await next.token(), await next.token());
     }
+    assertGrowing(tokens);
+  });
+
+  test("tokens grow when a restore takes back the default rise of another", async (t) => {
+    const first = await start(t);
+    const tokens = [await first.token()];
+    const older = await first.backup();
+    const options = { bumpVersions: RESTORE_BUMP };
+    const second = await start(t, older, options);
+    tokens.push(await second.token());
+    const newer = await second.backup();
+    for (const backup of [newer, older, newer])
+      tokens.push(await (await start(t, backup, options)).token());
     assertGrowing(tokens);
   });
 

@@ -29,7 +29,7 @@ async function entriesAt(api: Api): Promise<unknown[]> {
   for (let cursor: string | null = ""; cursor !== null; ) {
     const response = await api.request(
       "GET",
-      `/v1/kv?limit=1000&cursor=${encodeURIComponent(cursor)}`,
+      `/v1/kv?read=local&limit=1000&cursor=${encodeURIComponent(cursor)}`,
     );
     const page: { readonly entries: readonly unknown[]; readonly cursor: string | null } = bodyOf(
       response,
@@ -72,12 +72,14 @@ describe("a majority is lost", () => {
     assert.equal((await alone().request("GET", "/v1/cluster")).status, 200);
   });
 
-  test("a backup of the survivor restores its keys and versions into a new cluster", async (t) => {
+  test("a backup of the survivor restores its keys, with higher versions, into a new cluster", async (t) => {
     const folder = mkdtempSync(join(tmpdir(), "epoxy-backup-"));
     t.after(() => rmSync(folder, { recursive: true }));
     const file = join(folder, "epoxy.backup");
     const kept = await entriesAt(alone());
-    const reported = JSON.parse(await epoxy("--api", alone().url, "--json", "backup", file)) as {
+    const reported = JSON.parse(
+      await epoxy("--api", alone().url, "--json", "backup", file, "--incomplete"),
+    ) as {
       keys: number;
       replica: number;
     };
@@ -93,7 +95,10 @@ describe("a majority is lost", () => {
     t.after(() => restored.end());
     const { api } = restored;
     await eventually("the new cluster serves", hangTimeoutMs, () => api.isReady());
-    assert.deepEqual(await entriesAt(api), kept);
+    assert.deepEqual(
+      await entriesAt(api),
+      kept.map((entry) => ({ ...entry, version: entry.version + 1_000_000 })),
+    );
     for (let i = 30; i < 50; i++) assert.equal(await api.value(`kept/${i % 20}`), `value ${i}`);
     bodyOf(await api.put("kept/0", "goes on"), 200);
     const [one, other] = await Promise.all(
