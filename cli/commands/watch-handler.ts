@@ -16,8 +16,8 @@ import { openPipe } from "../pipe.ts";
 export type HandlerEvent =
   ((WatchEvent | BatchEvent) & { readonly initial?: undefined }) | StateEvent;
 /**
- * An event of `--initial`. It reports a state and not a change, so it names no instance. Only the
- * first one has `initial`.
+ * It reports a state and not a change, so it names no instance. Only the first event of `--initial`
+ * has `initial`.
  */
 type StateEvent = {
   readonly event: WatchEvent["event"];

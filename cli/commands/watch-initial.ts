@@ -1,6 +1,6 @@
 /**
- * `epoxy watch --initial`: events for the state at the start and after a gap, in a form that every
- * handler knows already.
+ * The events that give the handler of `epoxy watch` the state after a gap, and with `--initial` at
+ * the start, in a form that every handler knows already.
  */
 import {
   type BatchEvent,
@@ -21,6 +21,8 @@ import type { HandlerEvent } from "./watch-handler.ts";
 
 type Options = {
   readonly key: Bytes | undefined;
+  /** Whether the watch has `gapFirst`, so that its first event stands for the start. */
+  readonly initial?: boolean;
   readonly signal: AbortSignal;
   readonly runtime?: Runtime;
 };
@@ -33,15 +35,13 @@ const UNREACHABLE_MS = 60_000;
  * A prefix gets a gap, after which a handler reads the keys. One key gets a put or a delete in
  * place of every gap, since its handler may take the value from standard input. The stream is open
  * by then, so no change is missed.
- *
- * @param events a watch with `gapFirst`
  */
 export async function* withInitial(
   events: AsyncIterable<WatchEvent | BatchEvent | ProgressEvent>,
   client: Client,
-  { key, signal, runtime = systemRuntime }: Options,
+  { key, initial: hasGapFirst = true, signal, runtime = systemRuntime }: Options,
 ): AsyncGenerator<HandlerEvent | ProgressEvent> {
-  let isFirst = true;
+  let isFirst = hasGapFirst;
   /**
    * The stream may still deliver changes up to the version that was read, which would take the
    * handler back to older values.

@@ -66,9 +66,11 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
   try {
     if (command !== undefined) {
       const events = options.batch ? client.watchBatches(watching) : client.watch(watching);
-      const handlerEvents = options.initial
-        ? withInitial(events, client, { key: filter.key, signal: stop.signal })
-        : events;
+      const handlerEvents = withInitial(events, client, {
+        key: filter.key,
+        initial: options.initial === true,
+        signal: stop.signal,
+      });
       await runHandler(handlerEvents, stop, {
         command,
         asJson: asJson || options.batch === true,
@@ -87,10 +89,6 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
       (error instanceof RequestError && error.status === 400 && handled === options.after);
     if (handled !== undefined && !isExplained)
       note(`epoxy: the watch has ended. Resume with --after ${handled} to miss no change`);
-    if (handled !== undefined && options.initial && options.key !== undefined)
-      note(
-        "epoxy: with --after, a gap gives the command an empty input. To continue from the key's current state, use --initial again",
-      );
     throw error;
   }
   return exit.done;

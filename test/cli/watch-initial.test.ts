@@ -1,8 +1,9 @@
-/** `epoxy watch --initial -- COMMAND` on real routes. */
+/** The state that the command of `epoxy watch` gets at the start and at a gap, on real routes. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { withInitial } from "../../cli/commands/watch-initial.ts";
 import { launcher } from "../../cli/package-root.ts";
@@ -54,6 +55,21 @@ test("the command runs for the state at the start, and then for the next change"
   assert.equal(await watch(["--key", "a"], "a"), "put,true,1,current\nput,,2,next\n");
   assert.equal(await watch(["--key", "absent"], "absent"), "delete,true,0,\nput,,1,next\n");
   assert.equal(await watch(["dir/"], "dir/a"), "gap,true,,\nput,,1,next\n");
+});
+
+test("without --initial too, a gap gives the command of one key its current value", async (t) => {
+  const [first, second] = (await servedCluster(t)).places;
+  const client = steadyClient({ endpoints: [first.apiUrl], token: adminToken });
+  t.after(() => client.close());
+  await client.put("a", "current");
+  // A position of one datacenter is a gap in another.
+  const { id } = (await client.watch({ key: "a", gapFirst: true }).next()).value;
+  const args = ["watch", "--api", second.apiUrl, "--key", "a", "--after", id];
+  const child = spawn(process.execPath, [launcher, ...args, "--", "sh", "-c", HANDLER], {
+    env: { ...process.env, EPOXY_TOKEN: adminToken },
+  });
+  t.after(() => child.kill("SIGKILL"));
+  assert.equal(await text(child.stdout), "put,,1,current\n");
 });
 
 test("changes between the opening of the stream and the read do not take the command back to an older value", async (t) => {
