@@ -3,6 +3,7 @@
  * which is loaded when it runs.
  */
 import { type Command, Option } from "commander";
+import { allowOption } from "../allow-option.ts";
 import { collect, withClientOptions } from "../client-options.ts";
 import { keepHeaderOption, registerExportAndImport } from "./import-commands.ts";
 import { WatchCommand } from "./watch-arguments.ts";
@@ -24,6 +25,13 @@ const keysInBase64 =
 
 const sinceHelp =
   "only keys deleted since then: a duration such as 15m, 2h or 7d, or a time such as 2026-03-01T14:05:00Z";
+
+function splitNameOption(): Option {
+  const option = allowOption(["splitsName"]);
+  option.description =
+    "accept a prefix that ends within a folder's name, as tenants/1 in tenants/10/";
+  return option;
+}
 
 function maxAgeOption(): Option {
   const help =
@@ -89,10 +97,7 @@ function registerSingleKeyCommands(program: Command): void {
       ]),
     )
     .addOption(maxAgeOption())
-    .option(
-      "--prefix",
-      "list every key that begins with <key>, as `epoxy list --read linearizable` does",
-    )
+    .option("--prefix", "list every key that begins with <key>, as `epoxy list` does")
     .option("--keys-only", "with --prefix: list only the keys")
     .option("--count-only", "with --prefix: print only the number of keys")
     .option("--limit <n>", "with --prefix: list at most this many keys")
@@ -103,9 +108,9 @@ function registerSingleKeyCommands(program: Command): void {
     .hook("preAction", checkGet)
     .action(async (...all) => {
       const { prefix } = (all.at(-1) as Command).opts();
-      await (prefix === true
-        ? (await import("./list.ts")).getPrefix
-        : (await import("./get.ts")).get)(...all);
+      await (prefix === true ? (await import("./list.ts")).list : (await import("./get.ts")).get)(
+        ...all,
+      );
     });
   withKey(program.command("del <key>"))
     .description("delete a key, or all keys with a prefix")
@@ -114,6 +119,7 @@ function registerSingleKeyCommands(program: Command): void {
       "delete every key that begins with <key>, page by page; not atomic, and takes no condition or idempotency key",
     )
     .option("--dry-run", "with --prefix, print the keys that would be deleted, and change nothing")
+    .addOption(splitNameOption())
     .option("--if-exists", "exit with 3 if the key is absent")
     .option("--if-version <version>", "write only if the key has this version")
     .option(
@@ -182,13 +188,13 @@ function registerManyKeyCommands(program: Command): void {
     )
     .action(async (...all) => (await import("./txn.ts")).txn(...all));
   withClientOptions(program.command("list [prefix]"))
-    .description("list the keys with this prefix in byte order, as this datacenter has them")
+    .description("list the keys with this prefix in byte order")
     .option("--limit <n>", "list at most this many keys")
     .addOption(
       new Option(
         "--read <mode>",
-        "linearizable: include every write that was acknowledged before, anywhere",
-      ).choices(["local", "linearizable"]),
+        "local needs no quorum, but may be stale (default: linearizable)",
+      ).choices(["linearizable", "local"]),
     )
     .addOption(maxAgeOption())
     .option("--delimiter <text>", "list one level, with the folders that end with this text")
@@ -210,7 +216,7 @@ function registerManyKeyCommands(program: Command): void {
     .option("--base64", keysInBase64)
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy list\n  epoxy list user/ --limit 20 --json\n  epoxy list user/ --delimiter / --keys-only\n  epoxy list user/ --count-only --read linearizable\n  epoxy list config/ --contains db.example.com\n  epoxy list user/ --deleted --since 2h",
+      "\nExamples:\n  epoxy list\n  epoxy list user/ --limit 20 --json\n  epoxy list user/ --delimiter / --keys-only\n  epoxy list user/ --count-only\n  epoxy list config/ --contains db.example.com\n  epoxy list user/ --deleted --since 2h",
     )
     .action(async (...all) => {
       const list = all.at(-1) as Command;
@@ -224,11 +230,15 @@ function registerManyKeyCommands(program: Command): void {
     .description(
       "restore the last value of a deleted key, or of all with a prefix; exit code 3 if a key is not restored",
     )
-    .option("--prefix", "restore every deleted key that begins with <key>, page by page")
+    .option(
+      "--prefix",
+      "restore every deleted key that begins with <key>, page by page; needs --since",
+    )
     .option("--since <time>", sinceHelp)
+    .addOption(splitNameOption())
     .addHelpText(
       "after",
-      "\nNo newer write is overwritten, and keys that had a lease or a lock stay deleted.\nWithout --since, keys that were moved away or deleted long ago come back too,\nexcept those whose tombstones were purged, which need --since or their full name.\n`epoxy list PREFIX --deleted` shows what would be restored.\n\nExamples:\n  epoxy undelete greeting\n  epoxy undelete user/ --prefix --since 15m",
+      "\nNo newer write is overwritten, and keys that had a lease or a lock stay deleted.\n`epoxy list PREFIX --deleted --since TIME` shows what would be restored.\n\nExamples:\n  epoxy undelete greeting\n  epoxy undelete user/ --prefix --since 15m",
     )
     .action(async (...all) => (await import("./undelete.ts")).undelete(...all));
 }
@@ -302,6 +312,7 @@ function registerMoveCommands(program: Command): void {
         `also ${verb} and overwrite keys with a lease other than that of put --ttl; be sure that none is a lock`,
       )
       .option("--dry-run", "print what would happen to each key, and change nothing")
+      .addOption(splitNameOption())
       .option("--base64", "the source, the destination and the keys in the output are in base64")
       .addHelpText(
         "after",
@@ -334,7 +345,7 @@ function registerWatch(program: Command): void {
     .addOption(
       new Option(
         "--initial",
-        "also run the command at the start: with a gap event for a prefix, or with the current value of --key, which replaces later gaps too",
+        "also run the command at the start: with a gap event for a prefix, or with the current value of --key",
       ).conflicts("after"),
     )
     .addOption(
@@ -345,7 +356,7 @@ function registerWatch(program: Command): void {
     )
     .addHelpText(
       "after",
-      "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ --initial -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
+      "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\nWith --key, it gets the current value in place of a gap.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ --initial -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
     )
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
 }

@@ -1,4 +1,5 @@
 import type { Client } from "../../epoxy-client/src/client.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { quantity } from "../../lib/input/quantity.ts";
 import { parseKeyArgument, withClient } from "../context.ts";
@@ -7,9 +8,10 @@ import { printable } from "../import/diff.ts";
 import { io } from "../io.ts";
 import { createJsonList } from "../json-list.ts";
 import { absence, drained, json, line, note, showKey } from "../output.ts";
+import { checkPrefix, type SplitNameOptions } from "../split-name.ts";
 import { conditions } from "./put.ts";
 
-type Options = {
+type Options = SplitNameOptions & {
   readonly prefix?: boolean;
   readonly dryRun?: boolean;
   readonly ifExists?: boolean;
@@ -51,6 +53,7 @@ async function deletePrefix(
     throw new UsageError("--prefix takes no condition and no idempotency key");
   if (prefix.length === 0)
     throw new UsageError("give the first characters of the keys to delete, at least one");
+  await checkPrefix(client, toWire(prefix), options);
   if (options.dryRun === true) return previewPrefix(client, prefix, options, asJson);
   const progress = (deleted: number) => {
     if (io().stderr.isTTY) note(`${quantity(deleted, "key")} deleted`);

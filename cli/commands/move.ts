@@ -27,9 +27,10 @@ import { quantity } from "../../lib/input/quantity.ts";
 import { type Context, parseKeyArgument, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { absence, drained, json, line, note, showKey } from "../output.ts";
+import { checkPrefix, type SplitNameOptions } from "../split-name.ts";
 import { createTerminalLine } from "../wait-line.ts";
 
-type Options = {
+type Options = SplitNameOptions & {
   readonly [Name in "prefix" | "overwrite" | "ifAbsent" | "leased" | "dryRun" | "base64"]?: boolean;
 };
 
@@ -57,6 +58,7 @@ async function run(
     ifExists: options.overwrite ? "overwrite" : options.ifAbsent ? "skip" : "refuse",
     includesLeased: options.leased === true,
   };
+  if (move.isPrefix) await checkPrefix(client, move.from, options);
   const verb = isCopy ? "copied" : "moved";
   const preview = await withProgress(context, (say) =>
     previewMove({ client, move }, async (report, steps) => {

@@ -18,6 +18,7 @@ import {
   leavesContents,
   slashWarning,
 } from "../../epoxy-client/src/bulk/move-warnings.ts";
+import { refuseSplitName } from "../../epoxy-client/src/bulk/split-name.ts";
 import type { WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { binaryOf, hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
 import { formatCount, plural } from "../core/format.ts";
@@ -26,7 +27,8 @@ import { useSession } from "../core/session.ts";
 import { useAction } from "../core/use-action.ts";
 import { useCloseSignal } from "../core/use-close-signal.ts";
 import { Dialog } from "./dialog.tsx";
-import { ErrorNotice, Notice } from "./notice.tsx";
+import { Notice } from "./notice.tsx";
+import { useSplitName } from "./split-name.tsx";
 
 type Props = {
   readonly from: WireBytes;
@@ -55,6 +57,7 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
   const [result, setResult] = useState<MoveReport | null>(null);
   const [keysSeen, setKeysSeen] = useState(0);
   const { isBusy, error, run } = useAction();
+  const { allowsSplitName, errorNotice } = useSplitName(error);
   const move = { ...fields, from, isPrefix };
   const [verb, doing, did] = fields.isCopy
     ? ["Copy", "Copying", "Copied"]
@@ -75,6 +78,7 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
   const proceed = async (): Promise<void> => {
     setKeysSeen(0);
     if (!may("write", move.to)) throw new Error("this token may not write the destination");
+    if (isPrefix && !allowsSplitName) await refuseSplitName(client, from, signal);
     const mover = { client, move, signal };
     if (preview === null)
       return setPreview({
@@ -127,7 +131,7 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
       {isBusy && (
         <p role="status">{`${isWriting ? doing : "Checking"}… ${plural(keysSeen, "key")} so far`}</p>
       )}
-      <ErrorNotice error={error} />
+      {errorNotice}
       {error !== null && !isBusy && preview?.isAtomic === false && (
         <p>It is safe to start again, which continues with the keys that are left.</p>
       )}

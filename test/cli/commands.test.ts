@@ -25,18 +25,21 @@ const cases: Case[] = [
   {
     name: "put writes the value's bytes",
     args: ["put", "a.b", "hällo"],
-    reply: { status: 200, body: { version: 3, instance: "1.7" } },
+    reply: proposal({ ok: true, version: 3 }),
     code: 0,
     stdout: /^ok, version 3, instance 1\.7$/m,
-    sent: { method: "PUT", url: "/v1/kv/a.b", body: "hällo" },
+    sent: {
+      url: "/v1/proposals",
+      body: '{"commands":[{"kind":"set","key":"a.b","value":"hällo"}]}',
+    },
   },
   {
     name: "put - takes standard input",
     args: ["put", "k", "-"],
     input: "from stdin",
-    reply: { status: 200, body: { version: 1, instance: "1.1" } },
+    reply: proposal({ ok: true, version: 1 }),
     code: 0,
-    sent: { body: "from stdin" },
+    sent: { body: '{"commands":[{"kind":"set","key":"k","value":"from stdin"}]}' },
   },
   {
     name: "put of a key that no URL can carry goes by a proposal",
@@ -66,7 +69,7 @@ const cases: Case[] = [
   {
     name: "put --json prints the API's response",
     args: ["put", "k", "v", "--json"],
-    reply: { status: 200, body: { version: 3, instance: "1.7" } },
+    reply: proposal({ ok: true, version: 3 }),
     code: 0,
     stdout: /^\{"version":3,"instance":"1\.7"\}\n$/,
   },
@@ -230,7 +233,7 @@ const cases: Case[] = [
     },
     code: 0,
     stdout: /^a b1\t2\tx\n$/,
-    sent: { url: "/v1/kv?prefix=a%20b&limit=1000" },
+    sent: { url: "/v1/kv?prefix=a%20b&limit=1000&read=linearizable" },
   },
   {
     name: "a write without a quorum exits with 4 and says that nothing was written",

@@ -180,16 +180,7 @@ test("a copy warns of a missing slash and of a shared lease, and a refused one s
 });
 
 test("a likely mistake in a name gets a warning with the remedy, and the command does as it was told", async (t) => {
-  const { run, names } = await served(
-    t,
-    "empty/",
-    "old/",
-    "old/a",
-    "a/host",
-    "inst/9/a",
-    "inst/99/a",
-    "user:1",
-  );
+  const { run, names } = await served(t, "empty/", "old/", "old/a", "a/host", "user:1");
   for (const [line, expected] of [
     [
       "mv old/ new/",
@@ -197,10 +188,6 @@ test("a likely mistake in a name gets a warning with the remedy, and the command
     ],
     ["mv empty/ void/", /^0,1 key moved\n,$/],
     ["mv a/host archive/ --overwrite", /^0,1 key moved\n,.*add its name to the destination/],
-    [
-      "mv inst/9 nine --prefix",
-      /^0,2 keys moved\n,1 key .*ends within a name.*slash.\n {2}inst\/99\/a to nine9\/a\n$/,
-    ],
     ["mv user: person: --prefix", /^0,1 key moved\n,$/],
     [
       "cp old/* prod/ --prefix",
@@ -208,15 +195,7 @@ test("a likely mistake in a name gets a warning with the remedy, and the command
     ],
   ] as const)
     assert.match(`${await run(line)}`, expected);
-  assert.deepEqual(await names(), [
-    "archive/",
-    "new/",
-    "nine/a",
-    "nine9/a",
-    "old/a",
-    "person:1",
-    "void/",
-  ]);
+  assert.deepEqual(await names(), ["archive/", "new/", "old/a", "person:1", "void/"]);
 });
 
 test("a copy, a move and their dry runs count the destinations that gain, lose or change a TTL", async (t) => {

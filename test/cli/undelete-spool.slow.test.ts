@@ -25,7 +25,7 @@ async function setUp(t) {
     XDG_STATE_HOME: join(home, "state"),
     TMPDIR: join(home, "tmp"),
   };
-  const run = (words = "docs/ --prefix") =>
+  const run = (words = "docs/ --prefix --since 1h") =>
     runCli(["undelete", ...words.split(" "), "--api", folder.apiUrl], { env });
   const files = () =>
     readdirSync(home, { recursive: true })

@@ -3,9 +3,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { timeOf } from "../../cli/time-option.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { parseQuery } from "../../server/http/json.ts";
-import { closeAtOnce } from "../../server/test-server/memory-server.ts";
-import { fakeApp } from "../server/fake-replica.ts";
 import { steadyClient } from "../support/clients.ts";
 import { purge } from "../support/deleted-folder.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
@@ -29,8 +26,8 @@ async function served(t) {
   await client.put("app/leased", "l", { ttlMs: 3_600_000 });
   for (const key of ["app/a", "app/b", "secret"]) await client.put(key, `was ${key}`);
   for (const key of ["app/leased", "app/a", "app/b", "secret"]) await client.delete(key);
-  const run = async (line, token = "writer", api = apiUrl) => {
-    const { code, stdout, stderr } = await runCli([...line.split(" "), "--api", api], {
+  const run = async (line, token = "writer") => {
+    const { code, stdout, stderr } = await runCli([...line.split(" "), "--api", apiUrl], {
       env: { EPOXY_TOKEN: token },
     });
     return [code, stdout.replace(TIME, "TIME"), stderr.replace(TIME, "TIME")];
@@ -73,12 +70,14 @@ test("undelete restores a key or a prefix, and names what it did not restore", a
     "0 keys restored\n",
     FUTURE + REACH,
   ]);
-  assert.deepEqual(await run("undelete app/ --prefix"), [
+  assert.deepEqual(await run("undelete app/ --prefix --since 1h"), [
     3,
     "1 key restored\n",
     `not restored: app/leased had a lease\n${REACH}`,
   ]);
-  const { skipped, restored } = JSON.parse((await run("undelete app/ --prefix --json"))[1]);
+  const { skipped, restored } = JSON.parse(
+    (await run("undelete app/ --prefix --since 1h --json"))[1],
+  );
   assert.deepEqual([skipped, restored], [[{ key: "app/leased", reason: "lease" }], 0]);
   assert.deepEqual(
     (await client.list()).entries.map(({ value }) => value),
@@ -86,15 +85,17 @@ test("undelete restores a key or a prefix, and names what it did not restore", a
   );
 });
 
-test("purged keys are counted without --since, and listed and restored with it or by name", async (t) => {
+test("a prefix without --since is refused, and restores nothing", async (t) => {
+  const { client, run } = await served(t);
+  const [code, , stderr] = await run("undelete app/ --prefix");
+  assert.deepEqual([code, await client.count()], [2, 0]);
+  assert.match(stderr, /--prefix needs --since/);
+});
+
+test("purged keys are listed and restored like the others", async (t) => {
   const { cluster, client, run } = await served(t);
   await purge(cluster, ["app/a", "app/b", "app/leased", "secret"]);
-  const leftOut =
-    "Left out 3 deleted keys whose tombstones were purged. To include them, give --since with the time of the delete.\n";
-  assert.deepEqual(await run("list app/ --deleted", "reader"), [0, "", leftOut + REACH]);
-  assert.deepEqual(await run("undelete app/ --prefix"), [0, "0 keys restored\n", leftOut + REACH]);
-  assert.equal(JSON.parse((await run("undelete app/ --prefix --json"))[1]).purged, 3);
-  assert.deepEqual(await run("list app/ --deleted --since 1d", "reader"), [
+  assert.deepEqual(await run("list app/ --deleted", "reader"), [
     0,
     "app/b\tTIME\tpurged\twas app/b\napp/a\tTIME\tpurged\twas app/a\napp/leased\tTIME\tlease\tl\n",
     REACH,
@@ -111,27 +112,12 @@ test("purged keys are counted without --since, and listed and restored with it o
   );
 });
 
-test("a server that cannot find purged keys restores the others, with a warning", async (t) => {
-  const { cluster, run } = await served(t);
-  await purge(cluster, ["app/a", "app/leased"]);
-  const { replica, store } = cluster.process(1);
-  const { app } = fakeApp({ limits: cluster.limits, formats: cluster.formats, replica, store });
-  t.after(() => closeAtOnce(app));
-  app.addHook("preHandler", async ({ url }) => {
-    if (url.startsWith("/v1/deletions")) parseQuery(url, ["prefix", "key", "cursor"]);
-  });
-  const older = await app.listen({ host: "127.0.0.1", port: 0 });
-  const [code, stdout, stderr] = await run("undelete app/ --prefix --since 1d", "", older);
-  assert.deepEqual([code, stdout], [0, "1 key restored\n"], stderr);
-  assert.match(stderr, /too old to find keys whose tombstones were purged/);
-});
-
 test("a token sees and restores only what its scope and prefix allow", async (t) => {
   const { client, run } = await served(t);
   for (const [line, token] of [
     ["list --deleted"],
     ["undelete secret"],
-    ["undelete ap --prefix"],
+    ["undelete ap --prefix --since 1h"],
     ["undelete app/a", "reader"],
   ]) {
     const [code, stdout, stderr] = await run(line, token);
@@ -146,7 +132,7 @@ test("options that do not go together are refused", async () => {
     "list --since 1h",
     "list --deleted --contains a",
     "list --deleted --delimiter /",
-    "undelete  --prefix",
+    "undelete  --prefix --since 1h",
     "undelete a --since 5",
   ])
     assert.equal((await runCli([...line.split(" "), "--api", "http://127.0.0.1:1"])).code, 2, line);

@@ -62,7 +62,7 @@ async function find(client, selection = {}, bytesMax = undefined) {
   return { ...pages.at(-1), keys: pages.flatMap(({ keys }) => keys) };
 }
 
-test("an undelete restores or reports every key, and a purged one only by its name or with a time", async (t) => {
+test("an undelete restores or reports every key since its time, purged ones too", async (t) => {
   const { client, untilPurged } = await purging(t);
   // Its version stays above the floor, so its tombstone is not purged yet.
   for (let i = 0; i < 10; i++) await drop(client, Array(500).fill("app/busy"), "kept");
@@ -72,11 +72,10 @@ test("an undelete restores or reports every key, and a purged one only by its na
   await client.put("app/large", "x".repeat(10_000));
   await untilPurged("app/named");
   const brief = ({ restored, purged, reasons }) => [restored, purged, reasons];
-  assert.deepEqual(brief(await undelete(client, { sinceMs: undefined })), [1, 4, {}]);
   const named = { name: "app/named", isPrefix: false, sinceMs: undefined };
   assert.deepEqual(brief(await undelete(client, named)), [1, 0, {}]);
   assert.deepEqual(brief(await undelete(client, { sinceMs: 2 ** 50 })), [0, 0, {}]);
-  assert.deepEqual(brief(await undelete(client)), [2, 0, { "app/leased": "lease" }]);
+  assert.deepEqual(brief(await undelete(client)), [3, 0, { "app/leased": "lease" }]);
   for (const name of ["a", "b", "busy", "named"])
     assert.equal(await stored(client, `app/${name}`), "kept");
 });

@@ -64,16 +64,9 @@ export const undelete: readonly Mutant[] = [
   mutant(
     "an undelete restores purged keys whose names it could not keep",
     SEARCH,
-    '|| occurrence === "unknown"',
-    "",
+    'version === 0 && occurrence === "unknown"',
+    "false",
     `${PURGED}: fill their memory`,
-  ),
-  mutant(
-    "a prefix without a time selects purged keys",
-    SEARCH,
-    "!isPrefix || selection.sinceMs !== undefined",
-    "true",
-    `${PURGED}: restores or reports`,
   ),
   mutant(
     "the restore of a purged key never expires",

@@ -53,7 +53,7 @@ testCommand("put from/a 2 --keep-consul-header");
 testCommand("mv from/a to/a", { targets });
 testCommand("mv from/ to/ --prefix --overwrite", { targets, prepare: occupied });
 testCommand("cp from/ to/ --prefix --overwrite", { targets, prepare: occupied });
-testCommand("undelete from/ --prefix", { prepare: deleted });
+testCommand("undelete from/ --prefix --since 1970-01-02", { prepare: deleted });
 
 // It begins after the file has been read, which the virtual clock would not wait for.
 for (const ifAbsent of [true, false])

@@ -37,8 +37,7 @@ export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
   const { client } = useSession();
   const signal = useCloseSignal();
   const pages = useMemo(
-    // With a time, the search includes purged keys.
-    () => findDeleted(client, { name: prefix, isPrefix: true, sinceMs: 0, read: "local", signal }),
+    () => findDeleted(client, { name: prefix, isPrefix: true, read: "local", signal }),
     [],
   );
   const [found, setFound] = useState<Found>({
@@ -81,7 +80,7 @@ export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
         <a href={hrefOf("keys", { prefix })}>Back to the keys</a>
       </div>
       <ErrorNotice error={error} />
-      {found.purged !== 0 && <Notice tone="warning">{purgedWarning(found.purged, true)}</Notice>}
+      {found.purged !== 0 && <Notice tone="warning">{purgedWarning(found.purged)}</Notice>}
       {keys.length === 0 && found.isComplete && <Empty>No key here is deleted.</Empty>}
       {keys.length > 0 && (
         <table class="stacked" aria-label="Deleted keys">

@@ -8,7 +8,6 @@ import { isSkipped, type Move, type Step } from "./move-plan.ts";
 
 /** Each text completes "3 keys with a warning: ". */
 export const keyWarnings = {
-  splitsName: "the prefix ends within a name. To select one folder, end both prefixes with a slash",
   gainsTtl:
     "a permanent destination gets the TTL or lease of its source, and is deleted when that expires. Remove the TTL to keep it",
   losesTtl:
@@ -20,29 +19,19 @@ export type KeyWarning = keyof typeof keyWarnings;
 const slash = "/".charCodeAt(0);
 
 export function warningsOf(
-  { from, isCopy }: Move,
+  { isCopy }: Move,
   { source, outcome, destinationLease }: Step,
 ): KeyWarning[] {
   if (isSkipped(outcome)) return [];
-  const warnings: KeyWarning[] = splitsName(fromWire(from), fromWire(source.key))
-    ? ["splitsName"]
-    : [];
-  if (source.lease === undefined)
-    return destinationLease === undefined ? warnings : [...warnings, "losesTtl"];
-  if (outcome === "overwrite" && destinationLease === undefined) return [...warnings, "gainsTtl"];
+  if (source.lease === undefined) return destinationLease === undefined ? [] : ["losesTtl"];
+  if (outcome === "overwrite" && destinationLease === undefined) return ["gainsTtl"];
   // A key that moves to a new name only keeps its TTL.
   return isCopy || (outcome === "overwrite" && destinationLease !== source.lease)
-    ? [...warnings, "sharesTtl"]
-    : warnings;
+    ? ["sharesTtl"]
+    : [];
 }
 
-/** A prefix that ends with punctuation, such as `user:`, is taken to end with its separator. */
-export function splitsName(prefix: Uint8Array, key: Uint8Array): boolean {
-  return (
-    /[a-z\d\x80-\xff]/i.test(String.fromCharCode(prefix.at(-1) ?? slash)) &&
-    (key[prefix.length] ?? slash) !== slash
-  );
-}
+export { splitsName } from "./split-name.ts";
 
 /** A prefix is only text, which users of `cp` do not expect. Null if both names agree. */
 export function slashWarning({ from, to, isPrefix }: Move): string | null {

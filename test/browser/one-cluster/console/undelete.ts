@@ -44,7 +44,7 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
     await shown.sees("trash/bulk/0");
 
     await shown.press("Undelete prefix");
-    const setSince = (text) => shown.fill("Only keys deleted since (optional)", text);
+    const setSince = (text) => shown.fill("Keys deleted since", text);
     await shown.page.emulateTimezone("America/St_Johns");
     await setSince("soon");
     await shown.confirm("Undelete", "The time is not valid");
@@ -70,6 +70,7 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
         token: adminToken,
       });
       await shown.press("Undelete prefix");
+      await shown.fill("Keys deleted since", "1h");
       await shown.confirm("Undelete", result);
       return shown.page;
     };
@@ -103,12 +104,29 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
     await shown.sees("restored");
     await shown.checkLooks("keys-purged");
     await shown.press("Undelete prefix");
-    await shown.confirm("Undelete", "Restored 1 key. Left out 2 purged keys.");
-    await shown.checkLooks("keys-purged-left-out");
-    await shown.press("Undelete prefix");
-    await shown.fill("Only keys deleted since (optional)", "3d");
-    await shown.confirm("Undelete", "Restored 2 keys.");
+    await shown.fill("Keys deleted since", "3d");
+    await shown.confirm("Undelete", "Restored 3 keys.");
     for (const key of keys) assert.equal((await client.get(key)).value, `was ${key}`);
+  });
+
+  test("a prefix that ends within a folder's name is deleted and restored only after a confirmation", async (t) => {
+    const client = clientAt(t, cluster.api(1).url);
+    for (const key of ["split/1/plan", "split/10/plan"]) await client.put(key, "gold");
+    const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=split/1");
+    const allow = async (button: string, keysBefore: number, result: string) => {
+      await shown.confirm(button, "so it also selects split/10/");
+      assert.equal(await client.count({ prefix: "split/", read: "linearizable" }), keysBefore);
+      await shown.press("Include all such folders", "checkbox");
+      await shown.confirm(button, result);
+    };
+    await shown.press("Delete prefix");
+    await shown.sees("2 keys", "dialog");
+    await shown.fill("Type the prefix to confirm", "split/1");
+    await allow("Delete", 2, "Deleted 2 keys.");
+    await shown.press("Deleted keys", "link");
+    await shown.press("Undelete prefix");
+    await shown.fill("Keys deleted since", "1h");
+    await allow("Undelete", 0, "Restored 2 keys.");
   });
 
   test("a token that may only read sees the deleted keys of its prefix, and no button that restores them", async (t) => {

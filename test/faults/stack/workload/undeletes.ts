@@ -68,7 +68,6 @@ async function deleteAndUndelete(
         name: prefix,
         isPrefix: true,
         read: "linearizable",
-        sinceMs: awaitsPurge ? 0 : undefined,
       },
       runtime: work.stack.runtime,
       // Four keys fit into one proposal, so nothing is spooled.
@@ -86,7 +85,7 @@ async function deleteAndUndelete(
     attempt(undelete()).catch(afterFailover),
   ]);
   work.stack.count(`undelete: ${undeleted.status}`);
-  // A purged key is not found without a time, or in a stream that lacks its deletion.
+  // A purged key is not found in a stream that lacks its deletion.
   const deleted = NAMES.length - (awaitsPurge && written.status === "ok" ? 1 : 0);
   const isRestored =
     undeleted.status === "ok" && undeleted.value.found === deleted && !skipped.has(plain);
