@@ -17,7 +17,6 @@ import { hedgesAnyway } from "../epoxy-client/src/transport/hedging.ts";
 import { waitsForIssuerKeys } from "../epoxy-client/src/transport/transport.ts";
 import { unwrapped } from "../lib/input/unwrapped.ts";
 import { quoteUrl, withoutUser } from "../lib/input/without-user.ts";
-import { unknownVariables } from "../server/settings/unknown-variables.ts";
 import {
   type ClientTls,
   type CredentialOptions,
@@ -27,7 +26,6 @@ import {
 } from "./client-credentials.ts";
 import { type ExitCode, exit, UsageError } from "./exit.ts";
 import { io } from "./io.ts";
-import { note } from "./output.ts";
 import { millisecondsOf } from "./time-option.ts";
 
 export const defaultApi = "http://127.0.0.1:7110";
@@ -83,7 +81,6 @@ export function withClient<Options = Record<string, unknown>>(
     if (takesKey && command.args[0] === "") throw new UsageError("a key has at least one byte");
     const shared = { ...defaultsOf?.(command.opts() as Options), ...globalOptions(command) };
     const options = { ...command.opts(), ...shared } as Options & GlobalOptions;
-    for (const warning of unknownVariables(io().env)) note(`epoxy: ${warning}`);
     const common = { ...endpointOptions(shared), ...followCredentials(shared) };
     const clients: FullClient[] = [];
     const make = (options: ClientOptions<Credential>): FullClient => {
