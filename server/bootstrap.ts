@@ -40,6 +40,7 @@ export async function bootstrap(components: Components): Promise<void> {
     name: settings.name,
     peerUrl: settings.peerUrl,
     apiUrl: settings.apiUrl,
+    purgeTombstones: true,
   });
 }
 

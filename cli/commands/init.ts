@@ -25,7 +25,7 @@ export const init = withClient<Options>(async (context, args) => {
   const datacenters = args
     .flatMap((arg) => arg.split(/[\s,]+/))
     .flatMap((word) => (word === "" ? [] : [parseListed(word)]));
-  const { single = false, wait = false, ifNew = false, purgeTombstones = false } = context.options;
+  const { single = false, wait = false, ifNew = false, purgeTombstones = true } = context.options;
   const request = () =>
     context.client.init(datacenters, { single, purgeTombstones, ...context.timeoutOption });
   const response = wait ? await untilServing(context, request) : await request();
@@ -35,7 +35,7 @@ export const init = withClient<Options>(async (context, args) => {
       `nothing was changed, because cluster ${response.clusterId} exists already. ${response.outside.join(". ")}`,
     );
   if (!context.json) print(response);
-  if (purgeTombstones && !response.purgesTombstones) note(NOT_PURGING);
+  if (context.options.purgeTombstones === true && !response.purgesTombstones) note(NOT_PURGING);
   return exit.done;
 });
 

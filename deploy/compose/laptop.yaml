@@ -112,7 +112,7 @@ services:
       temporal: { condition: service_healthy }
 
   # It runs at every `up`, and changes nothing once the cluster exists.
-  # With INIT_FLAGS=--purge-tombstones, a new cluster purges tombstones, which cannot be undone.
+  # INIT_FLAGS has more flags for it, such as --no-purge-tombstones.
   init:
     <<: *epoxy
     command: init dc-1=http://127.0.0.1:7111 dc-2=http://127.0.0.1:7121 dc-3=http://127.0.0.1:7131 --wait --if-new ${INIT_FLAGS:-}

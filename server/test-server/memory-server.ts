@@ -93,7 +93,13 @@ export async function startMemoryServer({
     const url = `http://${HOST}:${(app.server.address() as AddressInfo).port}`;
     datacenter.apiUrl = url;
     const { name, cluster } = datacenter;
-    await replica.bootstrap({ clusterName: cluster, name, peerUrl: url, apiUrl: url });
+    await replica.bootstrap({
+      clusterName: cluster,
+      name,
+      peerUrl: url,
+      apiUrl: url,
+      purgeTombstones: true,
+    });
     // Otherwise the replica would become ready only at its next heartbeat.
     await replica.refresh();
     return { url, ...controls, close };

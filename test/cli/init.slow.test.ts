@@ -44,20 +44,26 @@ test("concurrent runs at every datacenter, with the list in any order, form one 
 
   await join(1, [2, 3]);
   await serving(1, 2, 3);
-  const again = await run(2, "init", ...all, "--wait", "--purge-tombstones");
+  const again = await run(2, "init", ...all, "--wait");
   assert.deepEqual(
     [again.code, again.stdout],
     [0, `cluster ${clusterId} exists already; nothing was changed\n`],
     again.stderr,
   );
-  assert.match(again.stderr, NOT_PURGING);
+});
+
+test("a cluster that was formed with --no-purge-tombstones keeps its tombstones at later runs", async (t) => {
+  const { run, cluster } = await waitingDatacenters(t, 3, withoutWait);
+  await run(3, "init", ...all, "--no-purge-tombstones");
+  assert.doesNotMatch((await run(3, "init", ...all)).stderr, /purg/i);
+  assert.match((await run(3, "init", ...all, "--purge-tombstones")).stderr, NOT_PURGING);
   assert.equal(cluster.replica(1).report().purgesTombstones, false);
 });
 
-test("--purge-tombstones takes effect with the first epoch, whichever datacenter gets the request", async (t) => {
+test("a new cluster purges tombstones from its first epoch, whichever datacenter gets the request", async (t) => {
   const { run, cluster, join, serving } = await waitingDatacenters(t, 3, withoutWait);
   for (const output of [/is being formed/, /exists already/]) {
-    const { stdout, stderr } = await run(3, "init", ...all, "--purge-tombstones");
+    const { stdout, stderr } = await run(3, "init", ...all);
     assert.match(stdout, output);
     assert.match(stderr, /The cluster purges tombstones/);
     assert.doesNotMatch(stderr, NOT_PURGING);
@@ -70,15 +76,15 @@ test("--purge-tombstones takes effect with the first epoch, whichever datacenter
   assert.equal(cluster.replica(3).report().purgesTombstones, true);
 });
 
-test("--purge-tombstones forms no cluster with a server that would ignore it", async (t) => {
+test("no cluster is formed with a server that would not purge tombstones", async (t) => {
   const { run, cluster, serve, clusterIds } = await waitingDatacenters(t, 3, withoutWait);
   const replica = cluster.replica(1);
   const reportNow = async () => ({ ...(await replica.reportNow()), purgesTombstones: undefined });
   await serve(1, { replica: { ...replica, reportNow } });
-  const { code, stderr } = await run(2, "init", ...all, "--purge-tombstones", "--wait");
+  const { code, stderr } = await run(2, "init", ...all, "--wait");
   assert.match(stderr, /dc-1 runs another release than dc-2/);
   assert.deepEqual([code, await clusterIds()], [1, none]);
-  assert.match((await run(2, "init", ...all)).stdout, /is being formed/);
+  assert.match((await run(2, "init", ...all, "--no-purge-tombstones")).stdout, /is being formed/);
 });
 
 test("a datacenter that gets its identity while it is checked reports the members of that cluster", async (t) => {

@@ -12,7 +12,6 @@ import { createClient } from "../../epoxy-client/src/client.ts";
 import { addCalls } from "../../examples/reservations/database.ts";
 import { startCluster } from "../support/cluster.ts";
 import { repository } from "../support/doc-blocks.ts";
-import { spawnEpoxy } from "../support/epoxy-process.ts";
 import { killAtExit } from "../support/leftovers.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
@@ -34,8 +33,6 @@ async function inParallel(keys: readonly string[], work: (key: string, at: numbe
 test("each actor of a killed host gets exactly one new owner, with a higher token", async (t) => {
   const cluster = await startCluster({ learners: 1 });
   t.after(() => cluster.end());
-  const purge = spawnEpoxy(["members", "purge-tombstones", "--yes", "--api", cluster.api(1).url]);
-  assert.equal(await purge.exited, 0, purge.output.stderr);
   const endpoints = [1, 2, 3].map((number) => cluster.api(number).url);
   const client = createClient({ endpoints, timeoutMs: hangTimeoutMs });
   t.after(() => client.close());

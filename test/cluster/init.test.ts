@@ -55,9 +55,7 @@ test("a cluster is formed, loses the coordinator's disk, and is restored from a 
   await t.test(
     "a run in each datacenter, begun before any of them is up, forms one cluster",
     async () => {
-      const runs = all.map((at) =>
-        succeeds(init(at, "--wait", "--if-new", "--purge-tombstones", "--json")),
-      );
+      const runs = all.map((at) => succeeds(init(at, "--wait", "--if-new", "--json")));
       for (const each of all) each.start();
       const responses = (await Promise.all(runs)).map((stdout) => JSON.parse(stdout));
       assert.equal(new Set(responses.map(({ clusterId }) => clusterId)).size, 1);

@@ -46,6 +46,17 @@ test("an empty Redis beside a member is refused at every restart, and a restored
   assert.equal(await startWithBootstrap(t, url, config), "serves");
 });
 
+test("a new cluster purges tombstones", async (t) => {
+  useSteadySystemClock(t);
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  let cluster = {};
+  await startWithBootstrap(t, redis.url, {}, async (url) => {
+    cluster = await (await fetch(`${url}/v1/cluster`)).json();
+  });
+  assert.equal(cluster.forgetsDeletedKeys, true);
+});
+
 test("a first start works while the others wait or are not up, and a restart works once they are members", async (t) => {
   useSteadySystemClock(t);
   const [redis, others] = await Promise.all([

@@ -14,12 +14,14 @@ import { until } from "./steady-cluster.ts";
  * Starts the datacenter "dc-1" and stops it again.
  *
  * @param config the fields of its config file
+ * @param whileServing gets the URL of its API
  * @returns "serves", or the message with which it refused to start
  */
 export async function startWithBootstrap(
   t: TestContext,
   redis: string,
   config: object,
+  whileServing?: (url: string) => Promise<void>,
 ): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-"));
   t.after(() => rmSync(folder, { recursive: true }));
@@ -48,6 +50,7 @@ export async function startWithBootstrap(
       outcome = "serves";
     return outcome !== "";
   });
+  if (outcome === "serves") await whileServing?.(`http://${apiListen}`);
   process.emit("SIGTERM");
   await running;
   return outcome;

@@ -40,7 +40,7 @@ export function parseInitRequest(body: unknown): InitRequest {
     const repeated = values.find((value, i) => values.indexOf(value) !== i);
     if (repeated !== undefined) throw refusal(`${repeated} is listed twice`);
   }
-  return { datacenters, single: single === true, purgeTombstones: purgeTombstones === true };
+  return { datacenters, single: single === true, purgeTombstones: purgeTombstones !== false };
 }
 
 function parseListed(entry: unknown, index: number): Listed {

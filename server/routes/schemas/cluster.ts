@@ -27,7 +27,7 @@ export const InitBody = closed("InitRequest", {
   purgeTombstones: Type.Optional(
     Type.Boolean({
       description:
-        "Makes a new cluster purge tombstones, which cannot be undone. An existing or restored cluster keeps its setting.",
+        "Unless this is false, a new cluster purges tombstones, which cannot be turned off. An existing or restored cluster keeps its setting.",
     }),
   ),
 });

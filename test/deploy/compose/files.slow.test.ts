@@ -77,11 +77,11 @@ describe("the compose files", {
     assert.deepEqual(portsOf(servicesOf("compose/laptop.yaml")), ports);
   });
 
-  test("laptop.yaml purges tombstones only if INIT_FLAGS says so", () => {
+  test("laptop.yaml passes INIT_FLAGS to epoxy init", () => {
     const lastFlag = (variables = {}) =>
       servicesOf("compose/laptop.yaml", variables).init.command.at(-1);
     assert.equal(lastFlag(), "--if-new");
-    assert.equal(lastFlag({ INIT_FLAGS: "--purge-tombstones" }), "--purge-tombstones");
+    assert.equal(lastFlag({ INIT_FLAGS: "--no-purge-tombstones" }), "--no-purge-tombstones");
   });
 
   for (const name of Object.keys(required)) {

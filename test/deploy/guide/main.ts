@@ -149,7 +149,7 @@ async function checkRestored(): Promise<void> {
         `https://${address}:7110/v1/kv/greeting`,
     );
   paris.run(UNTIL_HEALTHY);
-  // The installation guide has turned purging on, and the backup has kept the setting.
+  // The first cluster purged tombstones, and the backup has kept the setting.
   assert.match(paris.run("epoxy members purge-tombstones"), /already purges tombstones/);
   assert.equal(statusAt("10.1.0.1", "secrets"), "200");
   assert.equal(statusAt("10.1.0.1", "secrets.old"), "401");
