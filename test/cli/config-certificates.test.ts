@@ -65,6 +65,8 @@ test("config check warns if PostgreSQL's certificate would not be verified", asy
     [{ PGSSLMODE: "require" }, "?host=/run/postgresql", /^$/],
     [{ PGSSLROOTCERT: caFile }, "?sslmode=verify-ca", /^$/],
     [{}, "", /^$/],
+    [{}, "?host=db.test", /without sslmode, PostgreSQL's certificate is not verified/],
+    [{}, "?host=db.test&sslmode=disable", /^$/],
   ] as const) {
     process.env = { ...original, PGSSLMODE: "", PGSSLROOTCERT: "", ...variables };
     const { code, stderr } = await runCli([

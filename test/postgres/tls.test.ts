@@ -98,6 +98,8 @@ async function connection(given: Case): Promise<string> {
   }
 }
 
+/** It leads to 127.0.0.1, but Epoxy takes it for another machine. */
+const REMOTE = "127.1";
 const TLS = /^TLS$/;
 const PLAIN = /^plain$/;
 const UNTRUSTED = /certificate that is not trusted/;
@@ -142,6 +144,13 @@ for (const [name, given, expected] of [
   ],
   ["PGSSLROOTCERT alone does not turn TLS on", { env: { PGSSLROOTCERT: wrongCa } }, PLAIN],
   ["PGSSLMODE=require does not verify without a CA", { env: { PGSSLMODE: "require" } }, TLS],
+  ["without a mode, another machine gets TLS", { host: REMOTE }, TLS],
+  ["without a mode, loopback gets no TLS", {}, PLAIN],
+  [
+    "without a mode, it falls back if pg_hba.conf refuses TLS",
+    { host: REMOTE, database: "postgres" },
+    PLAIN,
+  ],
   ["PGSSLMODE=prefer uses TLS", { env: { PGSSLMODE: "prefer" } }, TLS],
   [
     "PGSSLMODE=prefer falls back if pg_hba.conf refuses TLS",
@@ -225,8 +234,21 @@ for (const [name, given, expected] of [
 ] as const)
   test(name, async () => assert.match(await connection(given), expected));
 
-test("only PGSSLMODE=prefer connects to a server without TLS", async (t) => {
+test("without a mode, it falls back if the handshake fails", async (t) => {
+  // Node.js does not offer this cipher.
+  const old = {
+    ssl_max_protocol_version: "TLSv1.2",
+    ssl_ciphers: "ECDHE-ECDSA-CAMELLIA128-SHA256",
+  };
+  const settings = { ...settingsFor("address"), ...old };
+  const { port } = await stopAfter(t, startPostgres({ settings }));
+  assert.match(await connection({ port, query: "sslmode=require" }), /handshake failure/);
+  assert.match(await connection({ port, host: REMOTE }), PLAIN);
+});
+
+test("only the default and PGSSLMODE=prefer connect to a server without TLS", async (t) => {
   const { port } = await stopAfter(t, startPostgresProxy(server.port));
+  assert.match(await connection({ port, host: REMOTE }), PLAIN);
   assert.match(await connection({ port, env: { PGSSLMODE: "prefer" } }), PLAIN);
   assert.match(
     await connection({ port, env: { PGSSLMODE: "require" } }),

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { type ConnectionOptions, checkServerIdentity, rootCertificates } from "node:tls";
 import { sqlStateOrCode } from "./errors.ts";
-import { type PostgresAddress, type PostgresTls, SYSTEM_CAS } from "./url.ts";
+import { LOOPBACK, type PostgresAddress, type PostgresTls, SYSTEM_CAS } from "./url.ts";
 
 /** Where Debian, Red Hat, SUSE, and Alpine or macOS keep the CAs of the system. */
 const SYSTEM_BUNDLES = [
@@ -12,9 +12,8 @@ const SYSTEM_BUNDLES = [
   "/etc/ssl/ca-bundle.pem",
   "/etc/ssl/cert.pem",
 ];
-const LOOPBACK = /^(127(\.\d{1,3}){3}|::1)$/;
-/** The SQLSTATE with which pg_hba.conf refuses a connection. */
-const NOT_AUTHORIZED = "28000";
+/** The SQLSTATE with which pg_hba.conf refuses a connection, and the codes of a failed handshake. */
+const REFUSED = /^(28000|EPROTO|ERR_SSL_\S+)$/;
 
 /**
  * False: no TLS. The driver must always get this option, because it would otherwise interpret
@@ -41,7 +40,7 @@ export async function negotiateTls<T>(
     // PostgreSQL offers no TLS on a Unix socket. It is still requested there, because the socket
     // may be a tunnel to another machine.
     if (lacksTls(error) && (isOptional || host.startsWith("/"))) return open(second);
-    if (!isOptional || sqlStateOrCode(error) !== NOT_AUTHORIZED) throw error;
+    if (!isOptional || !REFUSED.test(sqlStateOrCode(error))) throw error;
     return open(second).catch((again: unknown) => Promise.reject(lacksTls(again) ? error : again));
   }
 }

@@ -23,6 +23,10 @@ const PARAMETERS = [
   "options",
 ];
 
+/** The default for another machine, as in libpq. */
+const PREFER: PostgresTls = { mode: "prefer", caFile: null, certFile: null, keyFile: null };
+export const LOOPBACK = /^(127(\.\d{1,3}){3}|::1)$/;
+
 /** In place of a CA file: the CAs of the operating system. */
 export const SYSTEM_CAS = "system";
 
@@ -84,7 +88,10 @@ export function parsePostgresUrl(text: string): PostgresAddress {
     port: Number(url.port) || "",
   };
   const server = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== ""));
-  return { server, tls: tlsOf(query), schema, failover: oneOf(query, "failover", FAILOVERS) };
+  const host = given.host || process.env["PGHOST"] || "localhost";
+  const isLocal = host === "localhost" || host.startsWith("/") || LOOPBACK.test(host);
+  const tls = tlsOf(query) ?? (isLocal ? null : PREFER);
+  return { server, tls, schema, failover: oneOf(query, "failover", FAILOVERS) };
 }
 
 /**
@@ -99,12 +106,13 @@ export function tlsWarning(text: string): string | null {
   // A URL chooses this for a CA of its own. PGSSLMODE may be meant for other programs, and up to
   // 0.2.0 it always checked the host name.
   if (tls.mode === "verify-ca" && isInUrl) return null;
-  const source = isInUrl ? `sslmode=${tls.mode}` : `PGSSLMODE=${process.env["PGSSLMODE"]}`;
+  const given = isInUrl ? `sslmode=${tls.mode}` : `PGSSLMODE=${process.env["PGSSLMODE"]}`;
+  const source = tls === PREFER ? "without sslmode" : `with ${given}`;
   const unchecked =
     tls.mode === "verify-ca"
       ? "the host name in PostgreSQL's certificate"
       : "PostgreSQL's certificate";
-  return `with ${source}, ${unchecked} is not verified, so another server can pose as the store: put sslmode=verify-full into the store's URL, with sslrootcert=FILE for a private CA`;
+  return `${source}, ${unchecked} is not verified, so another server can pose as the store: put sslmode=verify-full into the store's URL, with sslrootcert=FILE for a private CA`;
 }
 
 function parametersOf({ search }: URL): ReadonlyMap<string, string> {
