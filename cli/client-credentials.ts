@@ -7,10 +7,13 @@ import { whyUnreadable } from "../lib/input/unreadable.ts";
 import { certificatesIn, keyFor, pemText } from "../server/access/pem.ts";
 import { readSettingsFile } from "../server/settings/read-file.ts";
 import { lacksToken, parseTokenLine, secretLinesOf } from "../server/settings/secret-lines.ts";
-import { createSecretVariables } from "../server/settings/secret-variables.ts";
+import {
+  createSecretVariables,
+  withoutCopiedSecrets,
+} from "../server/settings/secret-variables.ts";
 import { variable } from "../server/settings/sources.ts";
 import { UsageError } from "./exit.ts";
-import { io, withIo } from "./io.ts";
+import { type Io, io, withIo } from "./io.ts";
 
 export type CredentialOptions = {
   readonly tokenFile?: string;
@@ -51,8 +54,9 @@ export function followToken(options: CredentialOptions): () => string | null {
  * or empty while it is replaced.
  */
 function follow<T>(read: () => T): () => T {
-  const own = io();
   let last = read();
+  // A copy of `process` would open its standard input.
+  const own: Io = Object.create(io(), { env: { value: withoutCopiedSecrets(io().env) } });
   return () => {
     try {
       last = withIo(own, read) || last;

@@ -2,7 +2,8 @@
 
 import { type Command, CommanderError } from "commander";
 import { RequestError } from "../epoxy-client/src/core/errors.ts";
-import { exit, exitCodeOf, hintOf, messageOf, stackOf } from "./exit.ts";
+import { unknownVariables } from "../server/settings/unknown-variables.ts";
+import { exit, exitCodeOf, hintOf, messageOf, stackOf, UsageError } from "./exit.ts";
 import { translateForeignCommand } from "./foreign-commands.ts";
 import { io } from "./io.ts";
 import { json, line, note, printed } from "./output.ts";
@@ -13,6 +14,8 @@ import { buildProgram } from "./program.ts";
  * running cluster.
  */
 const STREAMING: ReadonlySet<string> = new Set(["dev", "watch"]);
+/** These report unknown variables together with their other settings. */
+const LOADS_SETTINGS: ReadonlySet<string> = new Set(["start", "server", "worker", "check"]);
 
 /** @param args the arguments after `epoxy` */
 export async function run(args: readonly string[]): Promise<void> {
@@ -22,6 +25,8 @@ export async function run(args: readonly string[]): Promise<void> {
     // The option may come before the name of a command that reads only its own options.
     if (hasJson(command) && command.options.some(({ long }) => long === "--json"))
       command.setOptionValue("json", true);
+    // A shell runs `epoxy completion` whenever it starts.
+    if (!LOADS_SETTINGS.has(command.name()) && command.name() !== "completion") checkVariables();
   });
   try {
     await program.parseAsync(translateForeignCommand(program, args), { from: "user" });
@@ -39,6 +44,15 @@ export async function run(args: readonly string[]): Promise<void> {
     // Commander has already printed its message.
     if (!(error instanceof CommanderError)) explain(error, program.args[0]);
   }
+}
+
+/** @throws UsageError */
+function checkVariables(): void {
+  const errors: string[] = [];
+  for (const { message, isError } of unknownVariables(io().env))
+    if (isError) errors.push(message);
+    else note(`epoxy: ${message}`);
+  if (errors.length > 0) throw new UsageError(errors.join("; "));
 }
 
 /** The command at which parsing has stopped. */

@@ -1,7 +1,8 @@
 import { withoutUser } from "../../lib/input/without-user.ts";
 import { describeCertificate } from "../../server/access/certificates.ts";
+import { withoutCopiedSecrets } from "../../server/settings/secret-variables.ts";
 import { ConfigError, loadSettings, type Settings } from "../../server/settings/settings.ts";
-import type { Flags } from "../../server/settings/sources.ts";
+import type { Environment, Flags } from "../../server/settings/sources.ts";
 import { databaseOf, printableStoreUrl } from "../../server/settings/store.ts";
 import { tlsFaults } from "../../server/settings/tls.ts";
 import { auditLogFaults } from "../../server/telemetry/audit-log.ts";
@@ -10,10 +11,21 @@ import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { json, line, note, table } from "../output.ts";
 
+type Role = "server" | "worker";
+
 /** @throws UsageError with every wrong setting */
-export function settingsOf(flags: Flags, role: "server" | "worker" = "server"): Settings {
+export function settingsOf(flags: Flags, role: Role = "server"): Settings {
+  return load(flags, role, io().env);
+}
+
+/** Reads the settings again once `settingsOf` has accepted them. @throws as `settingsOf` */
+export function reloadSettings(flags: Flags, role: Role = "server"): Settings {
+  return load(flags, role, withoutCopiedSecrets(io().env));
+}
+
+function load(flags: Flags, role: Role, environment: Environment): Settings {
   try {
-    return loadSettings({ flags, environment: io().env, role });
+    return loadSettings({ flags, environment, role });
   } catch (error) {
     if (error instanceof ConfigError) throw new UsageError(error.message);
     throw error;
@@ -32,6 +44,8 @@ export async function checkConfig(options: Flags & { readonly json?: boolean }):
     files: _,
     ...plain
   } = settingsOf(flags);
+  const [auditFault] = auditLogFaults(plain.auditLog);
+  if (auditFault !== undefined) throw new UsageError(auditFault);
   const { connection, namespace } = connectionSettings(plain.temporal);
   const keySets = new Map(jwksFiles);
   const identities = tokens
@@ -66,11 +80,9 @@ export async function checkConfig(options: Flags & { readonly json?: boolean }):
     ...(identities.length === 0 ? {} : { identities }),
     wanOneWayMs: Object.fromEntries(wanOneWayMs),
   };
-  // A process starts despite these, so the exit code stays 0: unit files run this command before
-  // the start.
+  // A process starts despite these, so the exit code stays 0.
   for (const warning of new Set([...warnings, ...(await tlsFaults(plain))]))
     note(`epoxy: ${warning}`);
-  for (const fault of auditLogFaults(plain.auditLog)) note(`epoxy: ${fault}`);
   if (asJson === true) json(shown);
   else
     line(

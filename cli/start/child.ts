@@ -17,8 +17,9 @@ export async function runChild(role: Role, flags: Flags, awaitsFiles: boolean): 
     for (const [path, content] of Object.entries(files)) keep(path, Buffer.from(content, "base64"));
   }
   try {
-    const { settingsOf } = await import("../commands/config.ts");
-    const load = () => settingsOf(flags, role);
+    const { reloadSettings } = await import("../commands/config.ts");
+    // The supervisor has accepted the settings, perhaps before a secret was rotated.
+    const load = () => reloadSettings(flags, role);
     const settings = load();
     if (role === "server")
       await (await import("../../server/run-server.ts")).runServer(settings, load, lifecycle);

@@ -17,7 +17,7 @@ import {
 } from "../access/tokens.ts";
 import type { ConfigFile, ReadFile } from "./config-file.ts";
 import { commentsOf, lacksToken, parseTokenLine, withoutComments } from "./secret-lines.ts";
-import type { SecretVariables } from "./secret-variables.ts";
+import { areSameSecrets, differsFromFile, type SecretVariables } from "./secret-variables.ts";
 import { type Environment, FROM_FILE, variable } from "./sources.ts";
 import { passphraseVariable } from "./tls.ts";
 import { resolveAttributes } from "./token-attributes.ts";
@@ -88,22 +88,20 @@ function peerSecrets(
   let texts = [...current, ...previous];
   if (current.length < previous.length)
     problems.push(
-      "EPOXY_PEER_SECRET_PREVIOUS needs EPOXY_PEER_SECRET beside it: when one of them is set, secrets in files are not read",
+      "EPOXY_PEER_SECRET_PREVIOUS needs EPOXY_PEER_SECRET beside it: in a file, the previous secret is the second line",
     );
   const path = variable(environment, "EPOXY_PEER_SECRET_FILE");
   let source = "EPOXY_PEER_SECRET";
-  // Only a warning, since released versions start with both.
-  if (current.length > 0 && path !== null)
-    warnings.push(
-      "EPOXY_PEER_SECRET_FILE is ignored, because EPOXY_PEER_SECRET is set: unset one of them",
-    );
-  if (texts.length === 0 && path !== null) {
+  if (path !== null) {
+    const given = texts;
     source = "EPOXY_PEER_SECRET_FILE";
     try {
       texts = secretsIn(readFile(path), (warning) =>
         warnings.push(`EPOXY_PEER_SECRET_FILE ${path} ${warning}`),
       );
       if (texts.length === 0) problems.push(`EPOXY_PEER_SECRET_FILE ${path} is empty`);
+      else if (current.length > 0 && !areSameSecrets(given, texts))
+        problems.push(differsFromFile("EPOXY_PEER_SECRET", path));
     } catch (error) {
       problems.push(`EPOXY_PEER_SECRET_FILE ${path}: ${whyUnreadable(error)}`);
     }
@@ -168,15 +166,11 @@ function isLong(text: string): boolean {
   return Buffer.byteLength(text) >= PEER_SECRET_BYTES_MIN;
 }
 
-function apiTokens(
-  { environment, file, secrets }: Input,
-  { problems, warnings }: Diagnostics,
-): Found<ApiToken> {
+function apiTokens({ file, secrets }: Input, { problems, warnings }: Diagnostics): Found<ApiToken> {
   const named = TOKEN_VARIABLES.flatMap(({ name, scope, prefix }) => {
-    // The variable keeps its quotes, which a client may send.
     return secrets.all(name).map(({ value, source }, at) => ({
       scope,
-      ...(source === name ? { token: environment[name] as string } : parseTokenLine(value)),
+      ...parseTokenLine(value),
       prefix,
       source,
       place: `number ${at + 1} in ${source}`,

@@ -64,22 +64,28 @@ export function candidatesOf(setting: Setting, { flags, environment, file }: Ori
 }
 
 /**
- * @param warnings gets a sentence when a variable of another program, such as TEMPORAL_ADDRESS,
- *   overrules the config file
+ * The problem if another program's variable, such as TEMPORAL_ADDRESS, would override the config
+ * file. Neither may win: the variable may be set by accident, or may be what the datacenter has used
+ * all along.
  */
-export function createSources(origins: Origins, warnings: string[]) {
+export function foreignConflict(
+  { setting, source, value, isForeign }: Candidate,
+  file: ConfigFile,
+): string[] {
+  return isForeign && file[setting] !== undefined && file[setting] !== value
+    ? [`${source} differs from ${setting} of the config file: remove the one that is wrong`]
+    : [];
+}
+
+/** @param problems gets each `foreignConflict` */
+export function createSources(origins: Origins, problems: string[]) {
   const sources: Partial<Record<Setting, string>> = {};
   const settingValue = (setting: Setting): string | null => {
     const [chosen] = candidatesOf(setting, origins);
     if (chosen === undefined) return null;
-    const { source, value, isForeign } = chosen;
-    sources[setting] = source;
-    const inFile = origins.file[setting];
-    if (isForeign && inFile !== undefined && inFile !== value)
-      warnings.push(
-        `${source} overrules ${setting} of the config file; ${variableOf(setting)} would overrule both`,
-      );
-    return value;
+    sources[setting] = chosen.source;
+    problems.push(...foreignConflict(chosen, origins.file));
+    return chosen.value;
   };
   return { settingValue, sources };
 }

@@ -12,7 +12,13 @@ import {
 import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
 import { printableUrl } from "../telemetry/log.ts";
 import type { SecretVariables } from "./secret-variables.ts";
-import { type Candidate, candidatesOf, FROM_FILE, type Origins } from "./sources.ts";
+import {
+  type Candidate,
+  candidatesOf,
+  FROM_FILE,
+  foreignConflict,
+  type Origins,
+} from "./sources.ts";
 import { hasPassword, withPassword } from "./store-credentials.ts";
 import { type Setting, variableOf } from "./table.ts";
 
@@ -107,14 +113,7 @@ function chooseUrl(
   }
   const foreign = allRedis.find(({ isForeign }) => isForeign);
   if (chosen === undefined || foreign === undefined) return chosen;
-  if (
-    chosen === foreign &&
-    origins.file.redis !== undefined &&
-    origins.file.redis !== foreign.value
-  )
-    warnings.push(
-      `${foreign.source} overrules redis of the config file; EPOXY_REDIS would overrule both`,
-    );
+  problems.push(...foreignConflict(chosen, origins.file));
   if (chosen.source === FROM_FILE && chosen.value !== foreign.value)
     warnings.push(`${foreign.source} is ignored, because the config file has store`);
   return chosen;

@@ -59,10 +59,7 @@ export function parseAuditLog(text: string | null, problems: string[]): string |
   return text;
 }
 
-/**
- * For `epoxy config check`. It creates no file, and only warns, because it may run with other
- * permissions than the server.
- */
+/** Why a server of this user could not open the log. It creates no file. */
 export function auditLogFaults(destination: string | null): string[] {
   if (destination === null || destination === STDOUT) return [];
   const fault = (code: unknown) => [

@@ -321,20 +321,18 @@ test("equal idempotency keys share a hash only within a namespace", async (t) =>
   assert.notEqual(await hashOf("app"), await hashOf("root"));
 });
 
-test("config check warns of a file that cannot be opened, and creates none", async (t) => {
+test("config check fails for a file that cannot be opened, and creates none", async (t) => {
   const { folder } = configFolder(t, {}, {});
-  const warns = async (name) =>
-    /audit log .* cannot be written/.test(
-      (await runCli(["config", "check", "--audit-log", join(folder, name)])).stderr,
-    );
+  const codeOf = async (name) =>
+    (await runCli(["config", "check", "--audit-log", join(folder, name)])).code;
   assert.deepEqual(
     [
-      await warns("missing/a.log"),
-      await warns("."),
-      await warns("a.log"),
+      await codeOf("missing/a.log"),
+      await codeOf("."),
+      await codeOf("a.log"),
       existsSync(join(folder, "a.log")),
     ],
-    [true, true, false, false],
+    [2, 2, 0, false],
   );
 });
 

@@ -67,7 +67,7 @@ test("flags win over the environment, the environment over the file", () => {
   const environment = {
     EPOXY_NAME: "env",
     EPOXY_CLUSTER: "env",
-    REDIS_URL: "redis://env:1",
+    EPOXY_REDIS: "redis://env:1",
     TEMPORAL_ADDRESS: "env:1",
     EPOXY_BOOTSTRAP: "false",
     EPOXY_API_URL: "",

@@ -99,7 +99,8 @@ describe("docs/configuration.md", () => {
 
   test("documents every known variable, and no other", () => {
     const documented = new Set(page.match(/\bEPOXY_[A-Z_]+\b/g));
-    const nearest = (name: string) => unknownVariables({ [name]: "x" });
+    const nearest = (name: string) =>
+      unknownVariables({ [name]: "x" }).map(({ message }) => message.replace(/\? .*/, "?"));
     for (const name of documented)
       assert.deepEqual(
         [nearest(name), nearest(`${name}S`)],

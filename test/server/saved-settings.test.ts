@@ -114,25 +114,23 @@ describe("variables", () => {
     ]);
   });
 
-  test("another program's variable that overrides the config file is reported", () => {
+  test("another program's variable applies unless Epoxy's own is set", () => {
     const file = '{"redis": "redis://ours:1", "name": "paris", "temporal": "a:1"}';
     const { storeUrl, sources, warnings } = load(
-      { REDIS_URL: "redis://theirs:1", TEMPORAL_ADDRESS: "a:1", EPOXY_CLUSTER: "eu" },
+      { REDIS_URL: "redis://ours:1", TEMPORAL_ADDRESS: "a:1", EPOXY_CLUSTER: "eu" },
       file,
       {
         name: "lima",
       },
     );
-    assert.equal(storeUrl, "redis://theirs:1");
+    assert.equal(storeUrl, "redis://ours:1");
     assert.deepEqual(sources, {
       name: "--name",
       cluster: "EPOXY_CLUSTER",
       redis: "REDIS_URL",
       temporal: "TEMPORAL_ADDRESS",
     });
-    assert.deepEqual(warnings, [
-      "REDIS_URL overrules redis of the config file; EPOXY_REDIS would overrule both",
-    ]);
+    assert.deepEqual(warnings, []);
     assert.deepEqual(
       load({ EPOXY_REDIS: "redis://a:1", REDIS_URL: "redis://theirs:1" }, file).warnings,
       [],

@@ -179,19 +179,6 @@ describe("a wrong secret is refused without being quoted", () => {
     ...everySecret,
     EPOXY_REDIS_FILE: "redis://:hidden@127.0.0.1:1",
   };
-  test("but a variable overrides its file, with a warning", () => {
-    const { tokens, warnings } = load(
-      { EPOXY_ADMIN_TOKEN_FILE: newToken },
-      { EPOXY_ADMIN_TOKEN: oldToken },
-    );
-    assert.deepEqual(
-      tokens.map(({ token }) => token.reveal()),
-      [oldToken],
-    );
-    assert.deepEqual(warnings, [
-      "EPOXY_ADMIN_TOKEN_FILE is ignored, because EPOXY_ADMIN_TOKEN is set: unset one of them",
-    ]);
-  });
   for (const [name, text] of Object.entries(strict))
     test(name, () => {
       refuses(new RegExp(`${name} /run/${name} is empty`), { [name]: "\ufeff \r\n" });
@@ -220,15 +207,6 @@ describe("a wrong secret is refused without being quoted", () => {
       },
     );
   });
-});
-
-test("EPOXY_PEER_SECRET overrides its file with a warning, as released versions start with both", () => {
-  const { peerSecrets, warnings } = load(
-    { EPOXY_PEER_SECRET_FILE: "a".repeat(32) },
-    { EPOXY_PEER_SECRET: "b".repeat(32) },
-  );
-  assert.deepEqual([peerSecrets[0]?.reveal(), peerSecrets.length], ["b".repeat(32), 1]);
-  assert.match(warnings.join(), /EPOXY_PEER_SECRET_FILE is ignored/);
 });
 
 test("a URL in a file has the precedence of its variable", () => {
