@@ -12,18 +12,17 @@ name: ""
 datacenters: []
 
 # Required: the name of a Secret with the files that `epoxy secrets generate` writes for this datacenter: peer-secret, admin-token,
-# write-token, read-token, store-password, ca.crt, tls.crt and tls.key. It is mounted at /etc/epoxy/secret.
+# write-token, read-token, metrics-token, store-password, ca.crt, tls.crt and tls.key. It is mounted at /etc/epoxy/secret.
 existingSecret: ""
 
 # The Job that forms the cluster from `datacenters`.
 initJob:
   enabled: true
-  # true: it runs again whenever its pod changes, so keep `datacenters` equal to the members in every release.
-  # false: an upgrade keeps the Job only until it has completed.
-  atUpgrades: true
-  # true: a new cluster purges tombstones, which cannot be undone. An existing or restored cluster keeps its setting.
+  # false: it runs at the installation, and an upgrade keeps it only until it has completed. A restore needs true.
+  atUpgrades: false
+  # Whether a new cluster purges tombstones, which cannot be turned off later. An existing or restored cluster keeps its setting.
   # Give every release the same value, since any of their Jobs may form the cluster.
-  purgeTombstones: false
+  purgeTombstones: true
 
 # The cluster's name, the same in every release.
 cluster: default
@@ -56,7 +55,7 @@ identities: []
 # The public keys of issuers, as JSON Web Key Sets by name.
 keySets: {}
 # More variables for the server and the worker (docs/configuration.md), as in a container's `env`. Each replaces the chart's variable of
-# the same name.
+# the same name, and its counterpart that ends in _FILE.
 extraEnv: []
 # For the server and the worker together.
 resources:
@@ -133,8 +132,8 @@ podDisruptionBudget:
 serviceMonitor:
   enabled: false
   interval: 15s
-  # true: the servers accept the Secret's key metrics-token, which reads no data, and Prometheus sends it.
-  metricsToken: false
+  # true: Prometheus sends the Secret's key metrics-token, which reads no data. The pod reads that key when it starts.
+  metricsToken: true
   # Otherwise, the key of the Secret that Prometheus sends, whole, as its token. If read-token has several lines, add a key that has
   # only one of its tokens.
   tokenKey: read-token

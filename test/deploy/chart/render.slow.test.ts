@@ -191,12 +191,9 @@ describe("the chart", { skip: noHelm }, () => {
     });
   });
 
-  test("the guide's values make the init Job form a cluster that purges tombstones", async () => {
-    const [, values] = /^cat > epoxy.yaml <<EOF\n(.*?)^EOF/ms.exec(
-      textOf("docs/operating/kubernetes.md"),
-    );
-    const { command } = first(await render(parse(values)), "Job").spec.template.spec.containers[0];
-    assert.ok(command.includes("--purge-tombstones"), command.join(" "));
+  test("the init Job keeps tombstones only if purgeTombstones is false", async () => {
+    const job = first(await render({ initJob: { purgeTombstones: false } }), "Job");
+    assert.ok(job.spec.template.spec.containers[0].command.includes("--no-purge-tombstones"));
     await assert.rejects(render({ initJob: { purgeTombstones: "false" } }), {
       stderr: /purgeTombstones/,
     });
@@ -205,8 +202,8 @@ describe("the chart", { skip: noHelm }, () => {
   test("the init Job can be turned off", () =>
     assert.deepEqual(ofKind(rendered.formed, "Job"), []));
 
-  test("without atUpgrades, an upgrade keeps the init Job only until it has completed", async (t) => {
-    const always = { initJob: { purgeTombstones: true } };
+  test("an upgrade keeps the init Job only until it has completed", async (t) => {
+    const always = { initJob: { atUpgrades: true } };
     const job = first(await render(always), "Job");
     const ofOther = { ...job.metadata, labels: { "app.kubernetes.io/instance": "other" } };
     const unrelated = [
@@ -217,11 +214,9 @@ describe("the chart", { skip: noHelm }, () => {
       ofKind(await renderUpgrade(t, values, [...unrelated, ...jobs]), "Job");
     const completed = { ...job, status: { succeeded: 1 } };
     const waiting = { ...job, status: { active: 1 } };
-    const guide = textOf("docs/operating/kubernetes.md");
-    const once = parse(/^initJob: .*atUpgrades.*$/m.exec(guide)[0]);
-    assert.deepEqual(ofKind(await render(once), "Job"), [job]);
-    assert.deepEqual(await jobsAfter(once, completed), []);
-    assert.deepEqual(await jobsAfter(once, waiting), [job]);
+    assert.deepEqual(ofKind(rendered.defaults, "Job"), [job]);
+    assert.deepEqual(await jobsAfter({}, completed), []);
+    assert.deepEqual(await jobsAfter({}, waiting), [job]);
     assert.deepEqual(await jobsAfter(always, completed), [job]);
     assert.deepEqual(await jobsAfter({ initJob: { enabled: false } }, waiting), []);
   });
@@ -407,33 +402,36 @@ describe("the chart", { skip: noHelm }, () => {
     assert.equal(rendered.defaults.some(isAudited), false);
   });
 
-  test("every scrape takes its token from tokenKey, or from read-token with the values of an older chart", async () => {
-    for (const tokenKey of ["metrics-token", null]) {
-      const manifests = await render({
-        serviceMonitor: { enabled: true, tokenKey },
-        consulGateway: { enabled: true },
-      });
-      const endpoints = manifests
-        .filter(({ kind }) => kind === "ServiceMonitor")
-        .flatMap(({ spec }) => spec.endpoints);
+  const scrapeKeysWith = async (serviceMonitor: object) =>
+    ofKind(await render({ serviceMonitor, consulGateway: { enabled: true } }), "ServiceMonitor")
+      .flatMap(({ spec }) => spec.endpoints)
+      .map(({ authorization }) => authorization.credentials.key);
+
+  test("every scrape sends the token that reads no data", async () =>
+    assert.deepEqual(await scrapeKeysWith({ enabled: true }), Array(3).fill("metrics-token")));
+
+  test("without metricsToken, every scrape takes its token from tokenKey", async () => {
+    for (const tokenKey of ["prometheus-token", null])
       assert.deepEqual(
-        endpoints.map(({ authorization }) => authorization.credentials.key),
+        await scrapeKeysWith({ enabled: true, metricsToken: false, tokenKey }),
         Array(3).fill(tokenKey ?? "read-token"),
       );
-    }
   });
 
-  test("with metricsToken, the servers accept a token that reads no data, and every scrape sends it", async () => {
-    const manifests = await render({
-      serviceMonitor: { enabled: true, metricsToken: true },
-      consulGateway: { enabled: true },
-    });
-    const keys = manifests
-      .flatMap(({ kind, spec }) => (kind === "ServiceMonitor" ? spec.endpoints : []))
-      .map(({ authorization }) => authorization.credentials.key);
-    assert.deepEqual(keys, Array(3).fill("metrics-token"));
-    const isAccepted = (all) => JSON.stringify(all).includes("EPOXY_METRICS_TOKEN_FILE");
-    assert.deepEqual([isAccepted(manifests), isAccepted(rendered.defaults)], [true, false]);
+  test("only a monitored pod takes metrics-token, and it starts if the Secret lacks that key", () => {
+    const metricsOf = (manifests) =>
+      epoxyOf(manifests).env.filter(({ name }) => name.startsWith("EPOXY_METRICS_TOKEN"));
+    const secretKeyRef = { name: required.existingSecret, key: "metrics-token", optional: true };
+    assert.deepEqual(metricsOf(rendered.everything), [
+      { name: "EPOXY_METRICS_TOKEN", valueFrom: { secretKeyRef } },
+    ]);
+    assert.deepEqual(metricsOf(rendered.defaults), []);
+  });
+
+  test("a secret in extraEnv replaces the chart's file, since a server refuses both", async () => {
+    const extraEnv = [{ name: "EPOXY_READ_TOKEN", value: "0123456789abcdef" }];
+    const { EPOXY_READ_TOKEN, EPOXY_READ_TOKEN_FILE } = envOf(epoxyOf(await render({ extraEnv })));
+    assert.deepEqual([EPOXY_READ_TOKEN, EPOXY_READ_TOKEN_FILE], ["0123456789abcdef", undefined]);
   });
 
   test("an upgrade changes no immutable field", async () => {
@@ -522,8 +520,11 @@ describe("the chart", { skip: noHelm }, () => {
     }
   });
 
-  test("secrets are files that the kubelet updates, and Epoxy reads every variable", () => {
-    assert.doesNotMatch(JSON.stringify(podsOf(all())), /secretKeyRef|secretRef|subPath/);
+  test("secrets that reach data are files that the kubelet updates, and Epoxy reads every variable", () => {
+    assert.doesNotMatch(
+      JSON.stringify(podsOf(all())),
+      /secretKeyRef":\{"key":"(?!metrics-token)|secretRef|subPath/,
+    );
     for (const container of podsOf(all()).flatMap(containersOf))
       assert.deepEqual(unknownVariables(envOf(container)), []);
   });

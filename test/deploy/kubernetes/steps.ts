@@ -209,7 +209,7 @@ async function loseVolume(
     await at.run(`kubectl --context ${lost} delete pvc temporal-epoxy-0 --wait=false`);
   await at.play("A volume is lost");
   await at.run(
-    `kubectl --context ${lost} delete job ${INIT} --cascade=foreground; helm --kube-context ${lost} upgrade ${release(lost)} --wait`,
+    `kubectl --context ${lost} delete job ${INIT} --cascade=foreground; helm --kube-context ${lost} upgrade ${release(lost)} --set initJob.atUpgrades=true --wait`,
   );
   await initCompletes(at, lost);
 
@@ -269,7 +269,7 @@ async function upgrade(at: Workstation): Promise<void> {
   for (const region of three) {
     // Only the next image has this file.
     await at.run(`kubectl --context ${region} exec epoxy-0 -- cat /opt/epoxy/NEXT`);
-    await initCompletes(at, region);
+    assert.equal(await at.run(`kubectl --context ${region} get job ${INIT} --output name`), "");
   }
   await healthy(at);
   assert.match(await at.play("Upgrade", 1), /checked in \w+, \w+, \w+: no differences/);

@@ -32,10 +32,11 @@ ports:
   - { name: peer, containerPort: 7111 }
   - { name: worker, containerPort: 7119 }
 env:
-  {{- /* Server-side apply refuses a name that occurs twice. */}}
+  {{- /* Server-side apply refuses a name that occurs twice, and a server refuses a secret that differs from its file. */}}
   {{- $replaced := dict }}
   {{- range .Values.extraEnv }}
   {{- $_ := set $replaced .name true }}
+  {{- $_ := set $replaced (printf "%s_FILE" .name) true }}
   {{- end }}
   {{- range include "epoxy.settings" . | fromYamlArray }}
   {{- if not (hasKey $replaced .name) }}
@@ -91,8 +92,10 @@ volumeMounts:
 - { name: EPOXY_ADMIN_TOKEN_FILE, value: /etc/epoxy/secret/admin-token }
 - { name: EPOXY_WRITE_TOKEN_FILE, value: /etc/epoxy/secret/write-token }
 - { name: EPOXY_READ_TOKEN_FILE, value: /etc/epoxy/secret/read-token }
-{{- if .Values.serviceMonitor.metricsToken }}
-- { name: EPOXY_METRICS_TOKEN_FILE, value: /etc/epoxy/secret/metrics-token }
+{{- if and .Values.serviceMonitor.enabled .Values.serviceMonitor.metricsToken }}
+{{- /* A variable, because an older Secret lacks the key, and a missing file would keep the server from starting. */}}
+- name: EPOXY_METRICS_TOKEN
+  valueFrom: { secretKeyRef: { name: {{ quote .Values.existingSecret }}, key: metrics-token, optional: true } }
 {{- end }}
 {{- if .Values.identities }}
 - { name: EPOXY_CONFIG, value: /etc/epoxy/identities/epoxy.json }

@@ -71,7 +71,7 @@ cluster. But an upgrade may correct the values for which the first Job still wai
 */}}
 {{- define "epoxy.runsInit" -}}
 {{- if not (dig "initJob" "enabled" true .Values.AsMap) -}}
-{{- else if or .Release.IsInstall (dig "initJob" "atUpgrades" true .Values.AsMap) -}}
+{{- else if or .Release.IsInstall (dig "initJob" "atUpgrades" false .Values.AsMap) -}}
   true
 {{- else -}}
   {{- $prefix := printf "%s-init-" (include "epoxy.fullname" .) -}}

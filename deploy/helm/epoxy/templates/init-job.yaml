@@ -5,8 +5,8 @@ waits for a hook, and this Job waits for the other releases. A list of one gets 
 {{- $voters := include "epoxy.voters" . | fromJsonArray -}}
 {{- if and (gt (len $voters) 1) (not (include "epoxy.isEdge" .)) (not .Values.restoreMode) (include "epoxy.runsInit" .) -}}
 {{- $command := list "epoxy" "init" "--wait" "--if-new" -}}
-{{- if dig "initJob" "purgeTombstones" false .Values.AsMap -}}
-  {{- $command = append $command "--purge-tombstones" -}}
+{{- if not (dig "initJob" "purgeTombstones" true .Values.AsMap) -}}
+  {{- $command = append $command "--no-purge-tombstones" -}}
 {{- end -}}
 {{- range $voters -}}
   {{- $command = append $command (printf "%s=%s" .name .peerUrl) -}}
