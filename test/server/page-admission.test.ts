@@ -71,7 +71,8 @@ test("at most 32 linearizable pages are read at once", async (t) => {
     finishedMs.push(virtualClock.monotonicMs());
   };
   await Promise.all(Array.from({ length: 50 }, list));
-  assert.equal(finishedMs.filter((ms) => ms < finishedMs[0] + 100).length, 32);
+  const together = finishedMs.map((ms) => finishedMs.filter((other) => other === ms).length);
+  assert.equal(Math.max(...together), 32);
 });
 
 test("lists that wait for a quorum do not delay a local one", async (t) => {

@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { refuseSplitName } from "../../../epoxy-client/src/bulk/split-name.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { formatCount, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
@@ -8,6 +9,7 @@ import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import { useSplitName } from "../../ui/split-name.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
 type CountPage = { readonly count: number; readonly cursor: string | null };
@@ -19,6 +21,7 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const [deleted, setDeleted] = useState(0);
   const [typed, setTyped] = useState("");
   const { isBusy, error, run } = useAction();
+  const { allowsSplitName, errorNotice } = useSplitName(error);
   // Not `client.count`, which reports no progress.
   const count = useLoad(async (signal) => {
     let total = 0;
@@ -38,6 +41,7 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const isConfirmed = (typed === name || typed === prefix) && (count.data ?? 0) > 0;
   const remove = async (): Promise<void> => {
     setDeleted(0);
+    if (!allowsSplitName) await refuseSplitName(session.client, prefix, closed);
     let skipped = 0;
     const total = await session.client.deletePrefix(prefix, {
       signal: closed,
@@ -93,7 +97,7 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       {isBusy && (
         <p role="status">Deleting… {`${formatCount(deleted)} of ${formatCount(counted)}`}</p>
       )}
-      <ErrorNotice error={error} />
+      {errorNotice}
     </Dialog>
   );
 }
