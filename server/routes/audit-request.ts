@@ -45,7 +45,7 @@ function keysOf(
     const action = actionOf(method);
     if (route === ONE_KEY_ROUTE) return { keys: [{ key: keyOfUrl(url), action }] };
     if (isDenied && route === "/v1/proposals") return describeCommands(parseProposal(body));
-    // Some routes that write ignore their query, which must not put other keys into the log.
+    // Other routes that write name no key in their query, so it must not put one into the log.
     if (method !== "GET" && route !== "/v1/kv") return {};
     const [, name, encoded = ""] = /[?&](key|prefix)=([^&]*)/.exec(url) ?? [];
     const bytes = percentDecode(encoded.replaceAll("+", " "), "the query");

@@ -8,7 +8,7 @@ import { Type } from "typebox";
 import { recordBackup } from "../backup/last-backup.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { asObject } from "../http/fields.ts";
-import { expected, parseQuery } from "../http/json.ts";
+import { expected } from "../http/json.ts";
 import { open } from "./schemas/primitives.ts";
 
 export function addBackupConfirmRoute(app: FastifyInstance, deps: AppDeps): void {
@@ -33,8 +33,7 @@ export function addBackupConfirmRoute(app: FastifyInstance, deps: AppDeps): void
   app.post(
     "/v1/backup/confirm",
     { config: { scope: "admin" }, schema, validatorCompiler: noCheck },
-    async ({ originalUrl, body }) => {
-      parseQuery(originalUrl, []);
+    async ({ body }) => {
       const { clusterId, takenAt, stale } = asObject(body, "the body");
       const takenAtMs = typeof takenAt === "string" ? Date.parse(takenAt) : Number.NaN;
       if (!(takenAtMs >= 0) || new Date(takenAtMs).toISOString() !== takenAt)

@@ -4,7 +4,7 @@ import { frontierIds } from "../../protocol/frontier.ts";
 import { instanceName, parseInstanceName } from "../../protocol/ids.ts";
 import type { InstanceId, InstanceRecord } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { expected, parseQuery } from "../http/json.ts";
+import { expected } from "../http/json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { commandToJson } from "./commands.ts";
 import { InstanceParameter, InstanceResponse } from "./schemas/diagnostics.ts";
@@ -28,10 +28,7 @@ export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps): void {
         summary: "One instance of this replica's log",
       },
     },
-    async (request) => {
-      parseQuery(request.originalUrl, []);
-      return instanceHere(deps, request.params.name);
-    },
+    ({ params }) => instanceHere(deps, params.name),
   );
   app.post<Named>(
     "/v1/instances/:name/recover",

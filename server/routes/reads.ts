@@ -8,7 +8,7 @@ import { checkPermission } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { asList, asObject, onlyFields } from "../http/fields.ts";
-import { entryToJson, expected, keyFromJson, parseQuery } from "../http/json.ts";
+import { entryToJson, expected, keyFromJson } from "../http/json.ts";
 import { jsonPayload } from "../http/large-json.ts";
 import { createReadBudget, type ReadBudget, responseTooLarge } from "../http/read-budget.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
@@ -60,8 +60,7 @@ export async function readKeys(
   admission: Admission,
   request: RouteRequest,
 ): Promise<RouteResponse> {
-  const { originalUrl, headers, body, permissions, budget } = request;
-  parseQuery(originalUrl, []);
+  const { headers, body, permissions, budget } = request;
   const { keys, mode, maxAgeMs } = parseReads(body);
   request.audit?.note({ keys: keys.map((key) => ({ key, action: "get" })) });
   for (const key of keys) checkPermission(permissions, "read", key);

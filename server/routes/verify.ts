@@ -135,8 +135,7 @@ export function addAcceptLossRoute(app: FastifyInstance, { replica, clock }: App
   app.post(
     "/v1/verify/accept-loss",
     { config: { scope: "admin" }, schema },
-    async ({ originalUrl, headers }) => {
-      parseQuery(originalUrl, []);
+    async ({ headers }) => {
       const waitMs = timeoutOf(headers) / 2;
       accepting ??= replica
         .acceptLoss()
