@@ -9,6 +9,7 @@ import { Budget } from "./engine.ts";
 import {
   commandsOf,
   HistoryError,
+  isWeak,
   type Nanoseconds,
   type Operation,
   type Value,
@@ -33,8 +34,8 @@ export type CheckOptions = {
    * Also compare the versions in results. This is valid for everything that consensus ordered: a
    * version counts the key's executed changes, and commuting adds give the same count in any order.
    * It is not valid for a replica's local state (local reads, watches), where one version may stand
-   * for different partial sums, so local and optimistic reads are never compared. The history must
-   * begin before the key's first write, or `initial` must give its version.
+   * for different partial sums, so weak reads are never compared. The history must begin before
+   * the key's first write, or `initial` must give its version.
    */
   readonly versions?: boolean;
 };
@@ -110,10 +111,6 @@ function saysSomething(operation: Operation): boolean {
     each.kind === "txn" ? each.commands : [each],
   );
   return operation.status === "ok" || commands.some(({ kind }) => kind !== "get");
-}
-
-function isWeak({ op }: Operation): boolean {
-  return op === "getLocal" || op === "getOptimistic";
 }
 
 function subjectOf({ keys, operations }: Component, { base, options }: History): Subject {

@@ -58,7 +58,6 @@ export type Result = {
 
 type Call =
   | { readonly op: "get"; readonly key: string; readonly args?: object }
-  /** Weak reads may be stale, so only a value that nobody can have written yet is a violation. */
   | { readonly op: "getLocal" | "getOptimistic"; readonly key: string; readonly args?: object }
   | { readonly op: "set"; readonly key: string; readonly args: { readonly value: Value } }
   | { readonly op: "delete"; readonly key: string; readonly args?: object }
@@ -109,6 +108,14 @@ export type Operation = Call & {
  */
 export class HistoryError extends Error {
   override readonly name = "HistoryError";
+}
+
+/**
+ * A weak read may be stale, so only a value that nobody can have written yet is a violation. An
+ * optimistic read that finds no value is linearizable (PROPOSAL 61a).
+ */
+export function isWeak({ op, result }: Operation): boolean {
+  return op === "getLocal" || (op === "getOptimistic" && result?.value !== null);
 }
 
 /** The commands of the equivalent proposal. */

@@ -52,13 +52,6 @@ export const integrity: readonly Mutant[] = [
     "proposals/accept-loss: the history of a lost key is served",
   ),
   mutant(
-    "a loss is accepted before the other servers can notice its mark",
-    "proposals/integrity/accept-loss.ts",
-    "await ctx.clock.sleep(markKeptMs(ctx));",
-    "",
-    "proposals/accept-loss: even if it misses the mark",
-  ),
-  mutant(
     "a report ends without the member that differs",
     "proposals/integrity/known-differences.ts",
     "[...voters, difference.replica]",

@@ -138,10 +138,10 @@ export const knownPitfalls: readonly Mutant[] = [
     tests: [testRef("T27")],
   },
   mutant(
-    "an optimistic read trusts the first voter that lacks the key",
+    "an optimistic read calls a key absent that only its own datacenter lacks",
     "proposals/read/read.ts",
-    "return absent === others.length ? local : null;",
-    "return absent > 0 ? local : null;",
+    'if (mode === "local" || state.value !== null) return state;',
+    "if (state !== null) return state;",
     "proposals/guards",
   ),
   mutant(

@@ -42,13 +42,6 @@ export const learners: readonly Mutant[] = [
     "proposals/learner-reads: quiet counter",
   ),
   mutant(
-    "61a: an isolated learner reports a key as absent",
-    READ,
-    "|| absent > 0 ||",
-    "|| absent >= 0 ||",
-    "proposals/learner-reads: isolated learner",
-  ),
-  mutant(
     "3d: a learner that has executed its removal serves reads",
     STATUS,
     '"unlisted", "suspendedLearner"]',

@@ -53,13 +53,6 @@ export const tombstones: readonly Mutant[] = [
     "sim/purge.slow: nothing is purged while",
   ),
   mutant(
-    "an optimistic read takes a purged key from a lagging voter",
-    "proposals/read/read.ts",
-    "found.version <= purge().floor",
-    "found.version <= 0",
-    "proposals/edge-members: TOMBSTONES 11",
-  ),
-  mutant(
     "each replica purges tombstones by itself",
     "proposals/tombstones/purge.ts",
     "const { outcome } = await parts.propose({ commands, idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });",

@@ -7,14 +7,7 @@ import { consulCluster } from "../consul/virtual-gateways.ts";
 import { virtualClient } from "../support/clients.ts";
 import { restoreInto } from "../support/restore.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import {
-  codeOf,
-  createMemoryCluster,
-  formed,
-  set,
-  textOf,
-  until,
-} from "../support/virtual-cluster.ts";
+import { codeOf, createMemoryCluster, formed, set, textOf } from "../support/virtual-cluster.ts";
 import { virtualDatacenters, virtualServer } from "../support/virtual-servers.ts";
 import { isMarked, LOST } from "./damage-suite.ts";
 
@@ -161,50 +154,27 @@ test("a Consul gateway's blocking query and prefix index show the loss", async (
   assert.equal(after.json.length, 39);
 });
 
-for (const condition of ["having read the mark", "even if it misses the mark"])
-  test(`each server empties its optimistic cache, ${condition}`, async (t) => {
-    const cluster = await formed(t);
-    let stall = Promise.resolve();
-    const second = await cluster.start(1, {
-      name: "second",
-      hasPeerPort: false,
-      store: (store) => ({ ...store, read: (...all) => stall.then(() => store.read(...all)) }),
-    });
-    await sleep(2_000);
-    const read = () =>
-      Promise.all(
-        [cluster.replica(1), second.replica].map(async (replica) =>
-          textOf(await replica.read("name", "optimistic", 5_000)),
-        ),
-      );
-    cluster.intercept(({ to, request }) =>
-      [request.kind, to].join() === "kvGet,2" || (to !== 1 && request.kind !== "downloadInstances")
-        ? "deliver"
-        : "lost",
-    );
-    await cluster.propose(2, set("name", "first owner"));
-    assert.deepEqual(await read(), ["first owner", "first owner"]);
-    // The caches outlast a partition, also if a slow store delays the reads of the mark.
-    cluster.isolate(1);
-    const { hooks } = cluster.datacenter(1);
-    const { latency } = hooks;
-    hooks.latency = () => sleep(50);
-    await sleep(15_000);
-    hooks.latency = latency;
-    assert.equal(await cluster.local(1, "name"), null);
-    assert.deepEqual(await read(), ["first owner", "first owner"]);
-    cluster.heal();
-    cluster.intercept(null);
-    await until("it is executed", async () => (await cluster.local(1, "name")) !== null);
-
-    let resume = () => {};
-    if (condition.includes("misses")) stall = new Promise((resolve) => (resume = resolve));
-    await lose(cluster, ["name"]);
-    await cluster.replica(1).acceptLoss();
-    resume();
-    await sleep(1_000);
-    assert.deepEqual(await read(), [null, null]);
+test("a server that misses the mark serves no lost value after the acceptance", async (t) => {
+  const cluster = await formed(t);
+  let stall = Promise.resolve();
+  const { replica } = await cluster.start(1, {
+    name: "second",
+    hasPeerPort: false,
+    store: (store) => ({ ...store, read: (...all) => stall.then(() => store.read(...all)) }),
   });
+  const read = async () => textOf(await replica.read("name", "optimistic", 5_000));
+  await cluster.propose(2, set("name", "first owner"));
+  await sleep(2_000);
+  assert.equal(await read(), "first owner");
+  let resume = () => {};
+  stall = new Promise((resolve) => (resume = resolve));
+  await lose(cluster, ["name"]);
+  await cluster.replica(1).acceptLoss();
+  resume();
+  assert.equal(textOf(await replica.read("name", "local", 5_000)), null);
+  // The other voters have lost the key too, and must not bring it back.
+  assert.equal(await read(), null);
+});
 
 test("the history of a lost key is served before and after the acceptance", async (t) => {
   const { cluster, urlOf } = await virtualDatacenters(t);

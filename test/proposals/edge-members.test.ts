@@ -232,12 +232,12 @@ test("TOMBSTONES 8: a learner that has missed a purge returns without the key, a
   assert.deepEqual(outcome.results, [{ kind: "written", version: 3 }]);
 });
 
-test("TOMBSTONES 11: no optimistic read takes a purged key from a promoted learner", async (t) => {
+test("PROPOSAL 61a: no optimistic read takes a purged key from a promoted learner", async (t) => {
   const { cluster, setVoters } = await purgedWithoutLearner(t);
   await setVoters([1, 2, 3, 4]);
   // It responds to reads, but cannot catch up.
   cluster.intercept(({ from, to, request }) =>
-    from === 4 || (to === 4 && request.kind !== "kvGet") ? "lost" : "deliver",
+    from === 4 || (to === 4 && request.kind !== "readIndex") ? "lost" : "deliver",
   );
   await cluster.start(4);
   assert.equal(await cluster.local(4, "k"), "old");

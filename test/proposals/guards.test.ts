@@ -6,15 +6,11 @@ import type { Command, Key } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
 
-test("an optimistic read prefers a slow voter that has the key to faster ones that lack it", async (t) => {
+test("an optimistic read finds a key whose Commit its datacenter missed", async (t) => {
   const cluster = await formed(t);
-  cluster.intercept(({ from, to, request }) => {
-    if (from === 1 && (request.kind === "commit" || request.kind === "sync")) return "lost";
-    if (to === 1 && (request.kind === "downloadInstances" || request.kind === "sync"))
-      return "lost";
-    return to === 1 && request.kind === "kvGet" ? 150 : "deliver";
-  });
+  cluster.intercept(({ request }) => (request.kind === "commit" ? "lost" : "deliver"));
   await cluster.propose(1, set("a", "1"));
+  assert.equal(await cluster.local(3, "a"), null);
   const state = await cluster.replica(3).read("a" as Key, "optimistic", 5_000);
   assert.equal(Buffer.from(state.value ?? []).toString(), "1");
 });

@@ -122,13 +122,15 @@ test("3d: a suspended learner serves only local reads", async (t) => {
 });
 
 test("61a: an isolated learner refuses an optimistic read of a key that it lacks", async (t) => {
-  const { cluster, optimistic } = await withLearner(t);
+  const { cluster, learner, optimistic } = await withLearner(t);
   cluster.isolate(4);
   await cluster.propose(1, set("name", "taken"));
-  await assert.rejects(optimistic("name"), { code: "notReady", message: /no voter responded/ });
+  await assert.rejects(optimistic("name"), { code: "noQuorum" });
   assert.equal(await optimistic("k"), "old");
   cluster.heal();
   cluster.partition(4, 3);
+  await until("the learner has a quorum", () => learner.report().learnerProblems?.length === 0);
+  assert.equal(await optimistic("name"), "taken");
   assert.equal(await optimistic("absent"), null);
 });
 

@@ -247,34 +247,3 @@ test("a client that does not read holds one large line in the server's buffer", 
   for await (const chunk of incoming) bytes += chunk.length;
   assert.ok(bytes > 32 * 3 * MiB);
 });
-
-test("the optimistic reads of a request query each peer once for a key that is not executed here", async (t) => {
-  const cluster = await formed(t, { datacenters: 3 });
-  let loads = 0;
-  for (const { store } of [cluster.process(2), cluster.process(3)]) {
-    const { read } = store;
-    (store as { read: Store["read"] }).read = (async (kind, ids) => {
-      if (kind !== "value" || ids[0] !== "new") return read(kind, ids);
-      loads++;
-      await virtualClock.sleep(30);
-      // A leased value is not cached, so each request must fetch it.
-      return [{ value: Buffer.from("1"), version: 1, lease: "1".repeat(32) }];
-    }) as Store["read"];
-  }
-  const { replica, store } = cluster.process(1);
-  const { app } = await virtualServer(t, { replica, store });
-  const request = reads(Array(128).fill("new"), { read: "optimistic" });
-  for (const [url, payload, values] of [
-    ["/v1/reads", request.body, 128],
-    [
-      "/v1/joined",
-      { requests: [request, request, { method: "GET", path: "/v1/kv/new?read=optimistic" }] },
-      257,
-    ],
-  ] as const) {
-    loads = 0;
-    const { body } = await app.inject({ method: "POST", url, payload });
-    assert.equal(body.match(/"value":"1"/g)?.length, values);
-    assert.equal(loads, 2, url);
-  }
-});

@@ -240,22 +240,3 @@ test("tombstones are purged on the next day if the server that began a purge die
         ),
     );
   }));
-
-test("another datacenter's old value of a key does not come back once its tombstone is purged", () =>
-  play("optimistic", async (stage) => {
-    const read = () => stage.replica(3).read(KEY, "optimistic", 5_000);
-    stage.isolate(3);
-    await stage.write(1, "x");
-    stage.cluster.network.healAll();
-    assert.equal((await read()).version, 1);
-    assert.equal(
-      (await stage.replica(3).read(KEY, "local", 5_000)).version,
-      0,
-      "it has not executed the write yet",
-    );
-    await stage.pass(2_000);
-    await stage.write(1, null);
-    await stage.days(2);
-    assert.deepEqual(stage.recordedAt(), []);
-    assert.deepEqual(await read(), { value: null, version: 0 });
-  }));

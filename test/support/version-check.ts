@@ -3,7 +3,7 @@
  * changes, so each response gives its position in the order, and only real time has to agree with
  * it. Values must be unique.
  */
-import type { Operation, Value } from "../../sim/checker/history.ts";
+import { isWeak, type Operation, type Value } from "../../sim/checker/history.ts";
 
 type Seen = {
   readonly version: number;
@@ -93,7 +93,7 @@ function checkValues(all: readonly Operation[]): string[] {
  */
 function checkClock(all: readonly Operation[]): string[] {
   const wrong: string[] = [];
-  const seen = all.filter(({ op }) => op !== "getLocal" && op !== "getOptimistic").flatMap(seenBy);
+  const seen = all.filter((operation) => !isWeak(operation)).flatMap(seenBy);
   const byEnd = [...seen].sort((a, b) => compare(a.operation.endNs ?? 0n, b.operation.endNs ?? 0n));
   const byStart = [...seen].sort((a, b) => compare(a.operation.startNs, b.operation.startNs));
   let ended = 0;

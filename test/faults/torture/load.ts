@@ -23,7 +23,15 @@ const restMsUsual = 40;
 const refusedMs = 100;
 const largeBytes = 64 * 1024;
 const readTogether = 8;
-const kinds = { get: 38, getLocal: 4, set: 24, checkAndSet: 14, cas: 10, delete: 10 } as const;
+const kinds = {
+  get: 34,
+  getLocal: 4,
+  getOptimistic: 4,
+  set: 24,
+  checkAndSet: 14,
+  cas: 10,
+  delete: 10,
+} as const;
 
 export type Load = {
   /**
@@ -164,6 +172,8 @@ async function drive(driver: Driver): Promise<void> {
           return recorder.get(name, api, key);
         case "getLocal":
           return recorder.get(name, own, key, "local");
+        case "getOptimistic":
+          return recorder.get(name, api, key, "optimistic");
         case "set":
           return recorder.set(name, api, key, value);
         case "checkAndSet":
