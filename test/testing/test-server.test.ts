@@ -42,6 +42,11 @@ describe("a test server", () => {
     assert.deepEqual([await a.read("k"), await b.read("k")], [null, "b"]);
   });
 
+  test("purges tombstones, as a new cluster does", async (t) => {
+    const { client } = await started(t);
+    assert.equal((await client.cluster()).forgetsDeletedKeys, true);
+  });
+
   test("is ready at once, and accepts any token", async (t) => {
     const { api } = await started(t);
     assert.equal((await api.request("GET", "/readyz")).status, 200);
