@@ -85,7 +85,7 @@ describe("a holder", () => {
       ["deleted", "replaced", "replaced", "deleted"],
     );
     assert.deepEqual([kept.isSure(), kept.signal.aborted], [true, false]);
-    await retaken.end();
+    await assert.rejects(retaken.end(), { why: "replaced" });
     assert.notEqual(
       await operator.get("team/c"),
       null,

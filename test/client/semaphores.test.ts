@@ -114,7 +114,7 @@ describe("a semaphore", () => {
     assert.ok(b.isValid());
     await client.delete("job");
     await until("the second holder is notified", () => !b.isValid());
-    await b.release();
+    await assert.rejects(b.release(), { why: "deleted" });
     assert.equal(await client.get("address"), null);
   });
 });
