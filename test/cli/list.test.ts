@@ -12,8 +12,8 @@ const page = (cursor: string | null, ...keys: unknown[]): Reply => ({
 
 /** Three pages, one of them empty. */
 const pages = ({ url }: Seen) => {
-  if (url.endsWith("cursor=aa")) return page("ab");
-  return url.endsWith("cursor=ab") ? page(null, "b") : page("aa", "a");
+  if (url.includes("cursor=aa")) return page("ab");
+  return url.includes("cursor=ab") ? page(null, "b") : page("aa", "a");
 };
 
 test("list follows the cursor, even after a short page", async (t) => {

@@ -119,7 +119,7 @@ test("CLIENT 18: a request gets no copy if that could do harm", async (t) => {
 
 test("CLIENT 18: calls succeed although all idle connections are dead", async (t) => {
   const server = createServer((_request, response) =>
-    response.setHeader("epoxy-cluster", "ours").end('{"version":1}'),
+    response.setHeader("epoxy-cluster", "ours").end('{"results":[{"ok":true,"version":1}]}'),
   );
   // A server that closed its idle connections would end the stall.
   server.keepAliveTimeout = 3_600_000;

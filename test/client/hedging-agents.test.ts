@@ -30,7 +30,7 @@ for (const [name, create] of Object.entries({ undici: createAgent, fetch: create
   test(`with ${name}, the connection of the losing attempt is closed`, async (t) => {
     const silent = createServer();
     silent.once("request", (_request, response) =>
-      response.setHeader("epoxy-cluster", "ours").end('{"version":1}'),
+      response.setHeader("epoxy-cluster", "ours").end('{"results":[{"ok":true,"version":1}]}'),
     );
     const arrived = once(silent, "request").then(() => once(silent, "request"));
     const healthy = createServer(
