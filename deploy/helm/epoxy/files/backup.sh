@@ -1,5 +1,6 @@
 # Writes a backup into the folder $1, and then deletes all but the newest $2 scheduled backups of the same cluster there.
-# A stale backup goes into $1/stale, which keeps only the newest, and the exit code is then 1. The caller sets the deadline.
+# If no datacenter gives a complete backup, an incomplete one goes into $1/stale, which keeps the newest, and the exit code is 1.
+# The caller sets the deadline.
 set -eu
 case ${2:-0} in 0* | *[!0-9]*)
   echo "The number of backups to keep is \"${2:-}\": set it to a whole number of at least 1" >&2
@@ -20,11 +21,18 @@ mkdir "$part"
 # The signal is repeated, because a child that was just forked still has this shell's handler, and loses it.
 trap 'while kill ${!:-} 2> /dev/null; do sleep 0.1 || :; done; exit 1' HUP INT TERM
 # Kubernetes signals only this shell, which runs no trap while a command is in the foreground.
-epoxy backup "$part/$name" &
-wait $!
+save() {
+  epoxy backup "$part/$name" "$@" &
+  wait $!
+}
+code=0
+save || code=$?
+# Without a quorum, this datacenter may be the last survivor.
+if [ $code = 4 ]; then save --incomplete; elif [ $code != 0 ]; then exit $code; fi
 trap 'exit 1' HUP INT TERM
 
 cluster_of() { head -n 1 "$1" | grep -o '"clusterId":"[^"]*"'; }
+keys_of() { tail -n 1 "$1" | sed 's/.*"keys":\([0-9]*\).*/\1/'; }
 cluster=$(cluster_of "$part/$name")
 
 # Moves the backup into the current folder, and keeps the newest $1. A cluster that was formed again has the same name but another id,
@@ -32,20 +40,22 @@ cluster=$(cluster_of "$part/$name")
 rotate() {
   mv "$part/$name" .
   for file in $scheduled; do
-    if [ "$(cluster_of "$file")" = "$cluster" ]; then
-      echo "$file"
-    else
+    if [ "$(cluster_of "$file")" != "$cluster" ]; then
       echo "$PWD/$file is not a backup of this cluster, so it is kept until you delete it" >&2
+    elif [ $code = 4 ] && [ "$(keys_of "$file")" -gt "$(keys_of "$name")" ]; then
+      echo "$PWD/$file has more keys than the new backup, and may have the last copy of them, so it is kept" >&2
+    else
+      echo "$file"
     fi
   done | sort -r | tail -n "+$(($1 + 1))" | while read -r old; do [ "$old" = "$name" ] || rm -fv "$old"; done
   echo "Saved as $PWD/$name"
 }
 
-if head -n 1 "$part/$name" | grep -q '"stale":true'; then
+if [ $code = 4 ]; then
   mkdir -p stale
   cd stale
   rotate 1
-  echo "The backup is stale, so this run has failed: check the datacenter with epoxy status" >&2
+  echo "The backup is incomplete, so this run has failed: check the datacenter with epoxy status" >&2
   exit 1
 fi
 rotate "$2"
