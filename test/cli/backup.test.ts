@@ -56,7 +56,7 @@ for (const order of [
     const { folder, args } = await begin(t, (response) => responses.push(response), "{");
     const runs = [];
     for (const count of [1, 2]) {
-      runs.push(runCli(args));
+      runs.push(runCli([...args, "--no-confirm"]));
       await until(
         "the run writes",
         () => responses.length === count && readdirSync(folder).length === count,

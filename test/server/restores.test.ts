@@ -44,7 +44,8 @@ function serve(t: TestContext, { replica, store }: Pick<Process, "replica" | "st
     post,
     put,
     grant,
-    backup: async (): Promise<Source> => sourceOf((await app.inject("/v1/backup")).rawPayload),
+    backup: async (query = ""): Promise<Source> =>
+      sourceOf((await app.inject(`/v1/backup${query}`)).rawPayload),
     /** Takes the lock, releases it, and returns the holder's token. */
     async token(): Promise<number> {
       const { id, tokenBase } = await grant();
@@ -103,13 +104,13 @@ describe("restores", () => {
     assertGrowing(tokens);
   });
 
-  test("tokens grow after a backup of a datacenter whose members key is corrupt", async (t) => {
+  test("tokens grow after an incomplete backup of a datacenter whose members key is corrupt", async (t) => {
     const restored = await start(t, await (await start(t)).backup());
     const before = await restored.grant();
     await restored.cluster.process(1).stop();
     const { records } = restored.cluster.datacenter(1).disk;
     records.set("v:", Uint8Array.from(records.get("v:") as Uint8Array).reverse());
-    const backup = await serve(t, await restored.cluster.start(1)).backup();
+    const backup = await serve(t, await restored.cluster.start(1)).backup("?incomplete=true");
     assert.equal((await checkBackup(backup)).head.tokenBase, undefined);
     assertGrowing([before.tokenBase, (await (await start(t, backup)).grant()).tokenBase]);
   });
