@@ -1,7 +1,9 @@
 /** The arguments and help of `epoxy export` and `epoxy import`. */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { entryFormats } from "../../lib/input/entry-formats.ts";
+import { allowOption } from "../allow-option.ts";
 import { withClientOptions } from "../client-options.ts";
+import { problemCodes } from "../import/problem-codes.ts";
 
 function onePrefix(prefix: string, earlier: string | undefined): string {
   if (earlier !== undefined)
@@ -17,45 +19,42 @@ export function keepHeaderOption(...conflicts: string[]): Option {
 
 export function registerExportAndImport(program: Command): void {
   withClientOptions(program.command("export [prefix]"))
-    .description("write the keys with this prefix as lines of JSON")
+    .description("write a snapshot of the keys with this prefix as lines of JSON")
+    .addOption(new Option("--snapshot", "the default").hideHelp())
+    .addOption(new Option("--verifiable", "the default").hideHelp())
+    .addOption(new Option("--ttls", "the default").hideHelp())
     .option(
-      "--verifiable",
-      "add a header and a trailer, by which an import detects a truncated or stale file",
-    )
-    .option("--ttls", "record the time that each key with a TTL has left, so that it is imported")
-    .option(
-      "--snapshot",
-      "read all keys at one position, for watch --after; up to 512 MiB, and linearizable unless --read is local",
+      "--no-snapshot",
+      "read page by page, for more than 512 MiB; the file may have a part of a transaction",
     )
     .addOption(
       new Option(
         "--read <mode>",
-        "use only this mode (default: linearizable, or local with a warning)",
+        "local needs no quorum, and marks the export as stale (default: linearizable)",
       ).choices(["linearizable", "local"]),
     )
     .option("--base64", "the prefix is given in base64")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy export > all.jsonl\n  epoxy export config/ --snapshot > config.jsonl\n  epoxy export user/ | gzip > users.jsonl.gz",
+      "\nExamples:\n  epoxy export > all.jsonl\n  epoxy export config/ > config.jsonl\n  epoxy export user/ | gzip > users.jsonl.gz",
     )
     .action(async (...all) => (await import("./export.ts")).exportKeys(...all));
   withClientOptions(program.command("import <source>"))
     .description(
       "write the keys of an export of Epoxy, Consul or etcd (- for standard input), of a folder of files, or of a part of a backup",
     )
-    .option(
-      "--if-absent",
-      "skip keys that already exist; the default with --prefix, --strip-prefix or --only",
-    )
+    .option("--if-absent", "keep keys that already exist, also if they differ")
     .addOption(
       new Option(
         "--overwrite",
-        "replace keys that already exist; the default without those three",
+        "replace keys that already exist; the default without --prefix, --strip-prefix and --only",
       ).conflicts("ifAbsent"),
     )
-    .option(
-      "--strict",
-      "exit with 3 if a key that was kept has another value than in the file, or if the file has no keys",
+    .addOption(
+      new Option(
+        "--strict",
+        "exit with 3 for a kept key that differs, also with --if-absent, and for a complete export without keys",
+      ).hideHelp(),
     )
     .option(
       "--prefix <prefix>",
@@ -77,13 +76,13 @@ export function registerExportAndImport(program: Command): void {
     )
     .option(
       "--max-deletes <n>",
-      "change nothing, and exit with 3, if --prune would delete more keys than this",
+      "the most keys that --prune may delete (default: half of the prefix)",
     )
+    .addOption(allowOption(problemCodes))
     .addOption(
-      new Option(
-        "--strict-source",
-        "change nothing, and exit with 3, if the source may be incomplete, stale or the wrong one",
-      ).conflicts("allowIncomplete"),
+      new Option("--strict-source", "refuse a file without a trailer, also without --prune")
+        .conflicts("allowIncomplete")
+        .hideHelp(),
     )
     .option("--tracked-only", "import only the files of a folder that git tracks")
     .option("--split", "use several transactions if one would replace too much to be undone")
@@ -105,7 +104,7 @@ export function registerExportAndImport(program: Command): void {
     )
     .addHelpText(
       "after",
-      "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import config/ --prefix app/ --overwrite --prune --max-deletes 10 --strict-source\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  epoxy import app.jsonl --strip-prefix app/ --prefix app/ --overwrite --prune\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
+      "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import config/ --prefix app/ --overwrite --prune\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  epoxy import app.jsonl --strip-prefix app/ --prefix app/ --overwrite --prune\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
     )
     .action(async (...all) => (await import("./import.ts")).importKeys(...all));
 }

@@ -7,7 +7,8 @@ import type { Client } from "../../epoxy-client/src/client.ts";
 import { fromWire, toShortWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/core/types.ts";
-import { inGroups } from "../../lib/input/import-writes.ts";
+import { ttlAt } from "../../lib/input/entry-formats.ts";
+import { inParallel } from "../../lib/input/import-writes.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { CommandError, exit } from "../exit.ts";
 import { quote } from "../output.ts";
@@ -98,6 +99,7 @@ function pack(changes: readonly Step[], storedBytesMax: number): Batch[] {
  * after a failover or in a second run.
  *
  * @param onProgress called with the number of changes that are applied so far
+ * @returns the steps that were left out, because their TTL ran out before their turn
  * @throws CommandError if a key has changed since it was read, RequestError
  */
 export async function applyPlan(
@@ -105,15 +107,19 @@ export async function applyPlan(
   plan: readonly Step[],
   batches: readonly Batch[] = batchesOf(plan),
   onProgress?: (applied: number) => void,
-): Promise<void> {
+): Promise<ReadonlySet<Step>> {
   const same = equalKeysWithin(
     plan,
     batches.length === 1 ? UNDOABLE_BYTES_MAX : SPLIT_STORED_BYTES_MAX,
   );
   let applied = 0;
   let changed: WireBytes | undefined;
-  await inGroups(writesWithTtl(plan), async ({ name, value = "", version, ttlMs }) => {
-    if (changed !== undefined) return;
+  const expired = new Set<Step>();
+  await inParallel(writesWithTtl(plan), async (step) => {
+    const { name, value = "", version } = step;
+    const ttlMs = ttlAt(step, Date.now());
+    if (ttlMs === null) expired.add(step);
+    if (ttlMs === null || changed !== undefined) return;
     try {
       await client.put(keyNamed(name), value, { ifVersion: version, ttlMs });
       applied++;
@@ -139,6 +145,7 @@ export async function applyPlan(
     applied += steps.length;
     onProgress?.(applied);
   }
+  return expired;
 }
 
 function conflict(key: WireBytes | undefined, applied: number): CommandError {

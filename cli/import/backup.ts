@@ -3,7 +3,7 @@
  * kept in memory.
  */
 
-import { splitsName } from "../../epoxy-client/src/bulk/move-warnings.ts";
+import { splitsName } from "../../epoxy-client/src/bulk/split-name.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { queryOf, toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { clusterIdOf } from "../../epoxy-client/src/transport/cluster-id.ts";
@@ -59,6 +59,11 @@ export async function readBackup(
     keys.warnings.push(
       `${quantity(keys.leased.size, "key")} with a lease or of the Consul gateway left out: such keys are written by their owners.`,
     );
+  if (keys.values.size + keys.leased.size === 0)
+    keys.problems.push({
+      code: "empty",
+      message: "The backup has no keys with the prefix of --only.",
+    });
   if (prefix !== "" && only.startsWith(prefix))
     keys.problems.push({
       code: "doubledPrefix",
@@ -108,7 +113,7 @@ async function checkOrigin(
   if (first === undefined) return;
   // Every response names its cluster, and every token that may import a key may list it.
   const destination = clusterIdOf(
-    await client.raw(`/v1/kv?${queryOf({ prefix: keyNamed(first), limit: "1" })}`),
+    await client.raw(`/v1/kv?${queryOf({ prefix: keyNamed(first), limit: "1", read: "local" })}`),
   );
   if (destination === undefined || destination === clusterId) return;
   const message = `The backup is of another cluster than the destination (${destination}), or from before its restore. Check the file and --api.`;

@@ -18,6 +18,7 @@ import { beyondHeap, binaryName, createKeySet, type KeySet } from "./key-set.ts"
 export type ExportOptions = {
   readonly format?: EntryFormat;
   readonly allowIncomplete?: boolean;
+  readonly strict?: boolean;
   readonly strictSource?: boolean;
   readonly prefix?: string;
   readonly stripPrefix?: string;
@@ -28,24 +29,26 @@ export type ExportOptions = {
 const HOW_TO_EXPORT =
   ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
 const UNVERIFIABLE =
-  "The file cannot prove that it is complete and not stale, because it has no trailer. Write it with epoxy export --verifiable, or as one JSON array.";
+  "The file cannot prove that it is complete and not stale, because it has no trailer. Write it with epoxy export, or as one JSON array.";
 const MAY_BE_TRUNCATED =
-  "--prune cannot tell whether a pipe has delivered all entries, unless they come from epoxy export --verifiable, or are one JSON array or one response of etcd. Save them to a file, and import it if their writer has succeeded";
+  "--prune cannot tell whether a pipe has delivered all entries, unless they end with the trailer of epoxy export, or are one JSON array or one response of etcd. Save them to a file, and import it if their writer has succeeded";
 const UNTERMINATED =
   "its last line has no newline, as after an export that failed, so --prune could delete the keys that are missing. Export it again, or add the newline if it is complete";
+const EMPTY =
+  "The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.";
 const CLOSING_BRACE = 0x7d;
 
 export async function readExport(source: Source, options: ExportOptions): Promise<KeySet> {
   const keys = createKeySet();
   let repeated = 0;
   for await (const entries of readExportEntries(source, options, keys))
-    for (const { key, value, isLeased, ttlMs } of entries) {
+    for (const { key, value, isLeased, ttlMs, expiresAtMs } of entries) {
       const name = binaryName(key);
       const isRepeated = keys.values.has(name);
       // As in a streamed import, an entry that is left out supersedes no other.
       if (isLeased && isRepeated) continue;
       repeated += Number(isRepeated);
-      keys.set(name, toWire(value), isLeased, ttlMs);
+      keys.set(name, toWire(value), isLeased, { ttlMs, expiresAtMs });
     }
   if (repeated > 0) keys.warnings.push(repeatedKeysWarning(repeated));
   return keys;
@@ -56,21 +59,28 @@ function checkMemory(neededBytes: number): string | null {
   return heapMib === null ? null : beyondHeap(heapMib);
 }
 
-/** Adds to the warnings and problems at the end of the file. @throws UsageError, CommandError */
+/**
+ * Adds to the warnings and problems at the end of the file.
+ * @param nowMs two readings with the same time leave out the same expired keys
+ * @throws UsageError, CommandError
+ */
 export async function* readExportEntries(
   { name, isPipe, read }: Source,
   options: ExportOptions,
   { warnings, problems }: Pick<KeySet, "warnings" | "problems">,
+  nowMs = Date.now(),
 ): AsyncGenerator<readonly Entry[]> {
   const prefix = toWire(parseKeyArgument(options.prefix ?? "", options));
   const decoder = new EntryDecoder({
     limits: fixedLimits,
     format: options.format,
     allowIncomplete: options.allowIncomplete,
+    nowMs,
     prefix,
     stripPrefix: options.stripPrefix && toWire(parseKeyArgument(options.stripPrefix, options)),
   });
   let count = 0;
+  let isEmpty = true;
   let isDelimited = true;
   let lastByte: number | undefined;
   async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -81,24 +91,29 @@ export async function* readExportEntries(
   }
   try {
     for await (const values of jsonValuesOf(chunks(), undefined, checkMemory)) {
-      yield values.flatMap((value) => decoder.decode(value));
+      const entries = values.flatMap((value) => decoder.decode(value));
+      isEmpty &&= entries.length === 0;
+      yield entries;
       count += values.length;
       isDelimited &&=
         count <= 1 &&
         values.every(({ json }) => Array.isArray(json) || "header" in (json as Fields));
     }
-    warnings.push(...decoder.finish().filter((warning) => warning !== STALE_EXPORT));
+    warnings.push(...decoder.finish());
     const { isComplete, isStale } = decoder.frames;
     if (isStale && options.prune)
       throw new InputError(`--prune could delete newer keys. ${STALE_EXPORT}`);
     if (isStale) problems.push({ code: "stale", message: STALE_EXPORT });
+    // An export that fails in a pipeline may leave an empty input.
+    if (isEmpty && (!isComplete || options.strict))
+      problems.push({ code: "empty", message: EMPTY });
     if (isComplete) return;
     // Plain JSON lines have no trailer, so a writer that fails between two lines leaves a valid
     // input.
     if (options.prune && isPipe && !isDelimited) throw new InputError(MAY_BE_TRUNCATED);
     if (options.prune && !isDelimited && lastByte === CLOSING_BRACE)
       throw new InputError(UNTERMINATED);
-    if ((options.prune || options.strictSource) && (!isDelimited || count === 0))
+    if ((options.prune || options.strictSource) && !isDelimited)
       problems.push({ code: "unverifiable", message: UNVERIFIABLE });
   } catch (error) {
     if (error instanceof InputError)

@@ -92,8 +92,8 @@ function addRoot(walk: Walk): void {
     throw new UsageError(
       `git does not track ${shown(walk, "")}: import a folder of a checkout, or leave out --tracked-only`,
     );
-  if (addFolder(walk, "", walk.root, []) !== null)
-    report(walk, "skipped", "", "is an empty folder.");
+  addFolder(walk, "", walk.root, []);
+  if (walk.keys.values.size === 0) report(walk, "empty", "", "has no file to import.");
   warnOfJoinedNames(walk.keys, walk.prefix);
 }
 

@@ -9,7 +9,7 @@ import {
 } from "../../epoxy-client/src/core/bytes.ts";
 import { exhaustedHeapMib } from "../../epoxy-client/src/core/heap.ts";
 import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
-import { joinsName } from "../../lib/input/entry-formats.ts";
+import { type Expiry, joinsName } from "../../lib/input/entry-formats.ts";
 import { quantity } from "../../lib/input/quantity.ts";
 import { UsageError } from "../exit.ts";
 import type { Problem } from "./problems.ts";
@@ -22,9 +22,10 @@ export type Name = string;
 export type KeySet = {
   readonly values: ReadonlyMap<Name, WireBytes>;
   /** The TTL of each key of `values` that has one. */
-  readonly ttlsMs: ReadonlyMap<Name, number>;
+  readonly expiries: ReadonlyMap<Name, Expiry>;
   /**
-   * The leased keys, locks and gateway records of the source. They are neither written nor pruned.
+   * The leased and expired keys, locks and gateway records of the source. They are neither written
+   * nor pruned.
    */
   readonly leased: ReadonlySet<Name>;
   /**
@@ -38,7 +39,7 @@ export type KeySet = {
    * Replaces an earlier entry of the key. A null value is a tombstone.
    * @throws UsageError beyond the limits
    */
-  set(name: Name, value: WireBytes | null, isLeased?: boolean, ttlMs?: number): void;
+  set(name: Name, value: WireBytes | null, isLeased?: boolean, expiry?: Expiry): void;
 };
 
 const KEYS_MAX = 1_000_000;
@@ -49,23 +50,23 @@ const HEAP_CHECK_EVERY_BYTES = 2 ** 20;
 
 export function createKeySet(): KeySet {
   const values = new Map<Name, WireBytes>();
-  const ttlsMs = new Map<Name, number>();
+  const expiries = new Map<Name, Expiry>();
   const leased = new Set<Name>();
   const checkHeap = createHeapCheck("source");
   let chars = 0;
-  const set: KeySet["set"] = (name, value, isLeased = false, ttlMs) => {
+  const set: KeySet["set"] = (name, value, isLeased = false, expiry) => {
     chars -= lengthOf(values.get(name));
     if (values.delete(name) || leased.delete(name)) chars -= name.length;
-    ttlsMs.delete(name);
+    expiries.delete(name);
     if (value === null) return;
-    if (!isLeased && ttlMs !== undefined) ttlsMs.set(name, ttlMs);
+    if (!isLeased && expiry?.ttlMs !== undefined) expiries.set(name, expiry);
     if (isLeased) leased.add(name);
     else values.set(name, value);
     chars += name.length + lengthOf(values.get(name));
     checkLimits("source", values.size + leased.size, chars);
     checkHeap(values.size + leased.size, chars);
   };
-  return { values, ttlsMs, leased, skipped: new Set(), warnings: [], problems: [], set };
+  return { values, expiries, leased, skipped: new Set(), warnings: [], problems: [], set };
 }
 
 export function warnOfJoinedNames(keys: KeySet, prefix: Name): void {

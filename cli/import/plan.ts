@@ -8,7 +8,7 @@ import type { KeyResponse, TxnJson } from "../../epoxy-client/src/core/types.ts"
 import { isLock, isReserved } from "../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
 import { consulValueOf, createCopyFilter } from "../../lib/input/consul-entries.ts";
-import { decodedLength } from "../../lib/input/entry-formats.ts";
+import { decodedLength, type Expiry } from "../../lib/input/entry-formats.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { createHolderCheck, keepingHeader } from "../keep-header.ts";
 import { quote } from "../output.ts";
@@ -27,13 +27,11 @@ import {
  * the source lacks it, but it stays.
  */
 export type Action = "create" | "update" | "delete" | "same" | "keep" | "skip" | "spare";
-export type Step = {
+export type Step = Expiry & {
   readonly action: Action;
   readonly name: Name;
   /** The source's value, if it has the key, with any Consul header that is kept. */
   readonly value: WireBytes | undefined;
-  /** The source's TTL. */
-  readonly ttlMs?: number;
   /** The check without which `value` must not be written. */
   readonly holderCheck?: TxnJson["checks"][number];
   /** The version that was read, or null if the key is absent. */
@@ -50,7 +48,7 @@ export type PlanOptions = {
   readonly overwrite: boolean;
   readonly prune: boolean;
   readonly dryRun?: boolean;
-  /** For the dry run of a streamed import, which treats locks as any other key. */
+  /** For the dry run of a streamed import, which knows a lock only by its lease. */
   readonly ignoresLocks?: boolean;
   readonly keepsHeaders?: boolean | undefined;
   /** The prefix replaces itself in the source's keys, so it cannot be doubled. */
@@ -93,7 +91,7 @@ export async function planImport(
     : readByName(client, [...source.values.keys()], options.prefix);
   for await (const [name, stored] of found) {
     const wanted = wantedOf(name, stored, source, options);
-    const { value, ttlMs, keepsHeader } = wanted;
+    const { value, keepsHeader } = wanted;
     const action = stored === null ? "create" : actionOf(name, stored, wanted, source, options);
     if (keepsHeader) withKeptHeader.add(name);
     const isEdit = keepsHeader && action === "update" && value !== undefined;
@@ -110,7 +108,7 @@ export async function planImport(
       previous,
     };
     if (isEdit) steps.push({ ...step, ...(await checkHolder(value)) });
-    else steps.push(ttlMs === undefined ? step : { ...step, ttlMs });
+    else steps.push({ ...step, ...source.expiries.get(name) });
     extra += Number(value === undefined);
     chars += name.length + lengthOf(previous) + (keepsHeader ? lengthOf(value) : 0);
     checkLimits("difference", extra, chars);
@@ -146,7 +144,7 @@ function wantedOf(
   { keepsHeaders = false }: PlanOptions,
 ): Wanted {
   const value = source.values.get(name);
-  const ttlMs = source.ttlsMs.get(name);
+  const ttlMs = source.expiries.get(name)?.ttlMs;
   if (!keepsHeaders || stored === null || value === undefined || ttlMs !== undefined)
     return { value, ttlMs, keepsHeader: false };
   const keepsHeader =
@@ -172,8 +170,8 @@ function actionOf(
     (stored.lease === undefined) === (ttlMs === undefined) && !mayBeHeld(stored.lease);
   if (expiresAlike && areSame(value, stored.value)) return "same";
   if (!overwrite) return "keep";
-  if (ignoresLocks || keepsHeader) return "update";
-  return isLock(stored) || mayBeHeld(stored.lease) ? "skip" : "update";
+  if (keepsHeader) return "update";
+  return (!ignoresLocks && isLock(stored)) || mayBeHeld(stored.lease) ? "skip" : "update";
 }
 
 function isLeftOut(name: Name, { leased, skipped }: KeySet): boolean {

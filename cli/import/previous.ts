@@ -9,9 +9,8 @@ import { keyNamed } from "./key-set.ts";
 import type { Step } from "./plan.ts";
 
 /**
- * A server of release 0.4.0 or older, or one with `omitPreviousValues`, records previous values
- * only once a watch has requested them (spec/KEYS.md). Each endpoint is asked, because a rollback
- * may use any of them.
+ * A server with `omitPreviousValues` records previous values only once a watch has requested them
+ * (spec/KEYS.md). Each endpoint is asked, because a rollback may use any of them.
  * A failure must not block a deployment, so it is only a warning.
  */
 export async function keepOverwritten(

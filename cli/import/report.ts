@@ -1,6 +1,7 @@
 /** Prints what an import has done, or in a dry run would do. */
 
-import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { fromWire, toWire } from "../../epoxy-client/src/core/bytes.ts";
+import type { ImportCounts, NamedKeys } from "../../lib/input/import-writes.ts";
 import { quantity } from "../../lib/input/quantity.ts";
 import { createJsonList } from "../json-list.ts";
 import { drained, json, line, note, showKey } from "../output.ts";
@@ -20,19 +21,17 @@ type Outcome = {
   readonly atomic: boolean;
   readonly problems: readonly Problem[];
 };
-/** A number of keys, and the first of them. */
-type Named = { readonly count: number; readonly keys: readonly WireBytes[] };
 
 const NAMED_KEYS_MAX = 10;
 /** What is said of one key, and of several. */
 const NOTES = {
   unchanged: [
-    "exists with another value than in the file, and was not changed. To replace it, use --overwrite",
-    "exist with another value than in the file, and were not changed. To replace them, use --overwrite",
+    "exists with another value than in the file, and was not changed. Give --if-absent to accept that, or --overwrite",
+    "exist with another value than in the file, and were not changed. Give --if-absent to accept that, or --overwrite",
   ],
   kept: [
-    "exists with another value or with a TTL, and is kept. To replace it, use --overwrite",
-    "exist with another value or with a TTL, and are kept. To replace them, use --overwrite",
+    "exists with another value or with a TTL, and is kept. Give --if-absent to accept that, or --overwrite",
+    "exist with another value or with a TTL, and are kept. Give --if-absent to accept that, or --overwrite",
   ],
   pruned: ["was deleted", "were deleted"],
   madePermanent: ["loses its TTL, and becomes permanent", "lose their TTL, and become permanent"],
@@ -40,18 +39,23 @@ const NOTES = {
     "is not written, because it is a lock or has a lease with a holder. Release or delete it first",
     "are not written, because they are locks or have a lease with a holder. Release or delete them first",
   ],
+  held: [
+    "is not written, because it has a lease with a holder, or kept changing. Release or delete it first",
+    "are not written, because they have a lease with a holder, or kept changing. Release or delete them first",
+  ],
   spared: [
     "is not pruned, because it is a lock, has a lease, or was skipped in the source",
     "are not pruned, because they are locks, have a lease, or were skipped in the source",
   ],
 } as const;
 
-export function noteDifferent(different: Named, format: Format): void {
+export function noteUnwritten({ different, skipped }: ImportCounts, format: Format): void {
   noteKeys(different, NOTES.unchanged, format);
+  noteKeys(skipped, NOTES.held, format);
 }
 
 function noteKeys(
-  { count, keys }: Named,
+  { count, keys }: NamedKeys,
   [singular, plural]: readonly [string, string],
   format: Format,
 ): void {
@@ -66,7 +70,7 @@ export async function printPlan(
   { leased, atomic, problems }: Outcome,
   format: Format,
 ): Promise<void> {
-  const named = (action: Action, among = plan): Named => {
+  const named = (action: Action, among = plan): NamedKeys => {
     const steps = among.filter((step) => step.action === action);
     return {
       count: steps.length,
@@ -98,7 +102,7 @@ export async function printPlan(
   const changes = format.dryRun ? plan.filter(({ action }) => action !== "same") : [];
   if (format.json && format.dryRun) {
     const list = createJsonList("changes");
-    for (const { name, storedBytes: _, holderCheck: __, ...step } of changes)
+    for (const { name, storedBytes: _, holderCheck: __, expiresAtMs: ___, ...step } of changes)
       await list.add([{ key: keyNamed(name), ...step }]);
     list.end({ ...summary, dryRun: true });
   } else if (format.json) json(summary);

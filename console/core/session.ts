@@ -4,7 +4,7 @@
  */
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
-import { type Client, createClient, type WireBytes } from "../../epoxy-client/src/client.ts";
+import { createClient, type FullClient, type WireBytes } from "../../epoxy-client/src/client.ts";
 import { queryOf } from "../../epoxy-client/src/core/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { parseJsonBody } from "../../epoxy-client/src/transport/outcome.ts";
@@ -14,7 +14,7 @@ import { startsWith } from "./bytes.ts";
 type Scope = SessionView["permissions"][number]["scope"];
 
 export type Session = SessionView & {
-  readonly client: Client;
+  readonly client: FullClient;
   /**
    * Whether the token has this scope for the key, or for all keys with the prefix. Routes without a
    * key need it for all keys.

@@ -21,6 +21,7 @@ import {
   isEmpty,
   isObject,
   joinsName,
+  ttlAt,
   withoutLineBreaks,
   withoutPrefix,
   withPrefix,
@@ -45,6 +46,8 @@ export type DecodeOptions = {
   readonly prefix?: EntryBytes | undefined;
   /** Every key must begin with it. It is removed before `prefix` is added. */
   readonly stripPrefix?: EntryBytes | undefined;
+  /** Keys that have expired by this time are left out. Default: when the decoder is created. */
+  readonly nowMs?: number | undefined;
 };
 
 /** The number of Consul keys that are remembered to find a key that is in two namespaces. */
@@ -63,7 +66,11 @@ const SLOT_OR_QUEUE_ENTRY = /.\/\.lock\/(slot\/\d{3}|queue\/\d{8})$/s;
 const WRAPPED_BASE64 = /^(.{76}|.{64})\r?\n/;
 
 export const STALE_EXPORT =
-  "The export is marked as stale, and may lack acknowledged writes of any age. Export it again with --read linearizable.";
+  "The export is marked as stale, and may lack acknowledged writes of any age. Export it again at a datacenter that has a quorum, without --read local.";
+
+export function expiredWarning(keys: number): string {
+  return `${quantity(keys, "key has", "keys have")} expired since the export, and ${keys === 1 ? "is" : "are"} left out.`;
+}
 
 /**
  * Call `decode` with each value of one file, and then `finish`. No entry may be written before
@@ -72,9 +79,11 @@ export const STALE_EXPORT =
 export class EntryDecoder {
   readonly frames = new ExportFrames();
   readonly #options: DecodeOptions;
+  readonly #nowMs: number;
   #format: EntryFormat | undefined;
   readonly #counts = {
     leased: 0,
+    expired: 0,
     markers: 0,
     slots: 0,
     locks: 0,
@@ -113,6 +122,7 @@ export class EntryDecoder {
 
   constructor(options: DecodeOptions) {
     this.#options = options;
+    this.#nowMs = options.nowMs ?? Date.now();
     this.#format = options.format;
   }
 
@@ -134,9 +144,10 @@ export class EntryDecoder {
    */
   finish(): string[] {
     const { leased, markers, slots, locks, flags, namespaced, folders, omitted } = this.#counts;
+    const { expired } = this.#counts;
     const { missing, continued } = this.#pages;
     const withoutValues = this.#counts.withoutValues + (this.#bare.hasValue ? 0 : this.#bare.keys);
-    const { damage, isComplete, isStale } = this.frames;
+    const { damage, isComplete } = this.frames;
     if (damage !== null && !this.#options.allowIncomplete)
       throw new InputError(
         `it is incomplete: ${damage}. Export it again, or give --allow-incomplete to import this part`,
@@ -170,6 +181,7 @@ export class EntryDecoder {
         leased,
         `${quantity(leased, "key")} with a ${owner} left out: such keys are written by their owners. To keep such a key for good, take "${field}" out of its entry.`,
       ],
+      [expired, expiredWarning(expired)],
       [
         this.#joinsNames,
         `The prefix does not end with a slash, so a key "db/host" becomes ${JSON.stringify(`${this.#options.prefix}db/host`)}. For a folder, end the prefix with /.`,
@@ -203,7 +215,6 @@ export class EntryDecoder {
         "etcd's revisions and versions are not kept: Epoxy counts its own version for each key.",
       ],
       [damage !== null, `The export is incomplete: ${damage}.`],
-      [isStale, STALE_EXPORT],
       [missing, `The export is truncated: etcd reports ${quantity(missing, "more key")}.`],
       [
         continued,
@@ -236,7 +247,7 @@ export class EntryDecoder {
       this.#bare.keys += Number(!entry.isLeased);
       this.#bare.hasValue ||= !isEmpty(entry.value);
     }
-    return [this.#checked(entry)];
+    return [this.#aged(this.#checked(entry))];
   }
 
   /**
@@ -280,6 +291,18 @@ export class EntryDecoder {
     if (typeof entry.key === "string" && SLOT_OR_QUEUE_ENTRY.test(entry.key)) this.#counts.slots++;
     if (typeof entry.value !== "string" || !SEMAPHORE_MARKER.test(entry.value)) return entry;
     this.#counts.markers++;
+    return { ...entry, isLeased: true };
+  }
+
+  /** Subtracts the export's age from a TTL, or an import would bring back ended sessions. */
+  #aged(entry: Entry): Entry {
+    const { takenAtMs } = this.frames;
+    if (entry.isLeased || entry.ttlMs === undefined || takenAtMs === undefined) return entry;
+    // A clock that is behind the exporter's must not lengthen the TTL.
+    const expiresAtMs = Math.min(takenAtMs, this.#nowMs) + entry.ttlMs;
+    const ttlMs = ttlAt({ expiresAtMs }, this.#nowMs);
+    if (ttlMs !== null) return { ...entry, ttlMs, expiresAtMs };
+    this.#counts.expired++;
     return { ...entry, isLeased: true };
   }
 

@@ -11,21 +11,32 @@ export type EntryFormat = (typeof entryFormats)[number];
 /** As in the API, a string stands for its UTF-8 bytes. */
 export type EntryBytes = string | { readonly base64: string };
 /**
- * `isLeased`: the key belongs to a lease, a session, a semaphore or the Consul gateway, so it must
- * not be written.
+ * `isLeased`: the key belongs to a lease, a session, a semaphore or the Consul gateway, or its TTL
+ * has run out, so it must not be written.
  */
-export type Entry = {
+export type Entry = Expiry & {
   readonly key: EntryBytes;
   readonly value: EntryBytes;
   readonly isLeased: boolean;
-  /** The key is written with this TTL. */
+};
+export type Expiry = {
+  /** The key is written with this TTL, unless it has `expiresAtMs`. */
   readonly ttlMs?: number | undefined;
+  /** The end of the TTL by the local clock, if the export has its time. */
+  readonly expiresAtMs?: number | undefined;
 };
 export type EntryLimits = { readonly keyBytesMax: number; readonly valueBytesMax: number };
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** The TTLs that a server grants. */
 export const TTL_MS = { min: 2_000, max: 7 * 24 * 3_600_000 };
+
+/** The TTL to write a key with at this time. null: it has expired. undefined: it is permanent. */
+export function ttlAt({ ttlMs, expiresAtMs }: Expiry, nowMs: number): number | null | undefined {
+  if (expiresAtMs === undefined) return ttlMs;
+  if (expiresAtMs <= nowMs) return null;
+  return Math.min(Math.max(expiresAtMs - nowMs, TTL_MS.min), ttlMs ?? TTL_MS.max);
+}
 
 const EPOXY_FIELDS = ["key", "value", "version", "lease", "ttlMs"];
 const CONSUL_EXPORT_FIELDS = ["key", "flags", "value", "namespace", "partition"];

@@ -1,7 +1,7 @@
 /**
- * The header and the trailer of `epoxy export --verifiable`. JSON lines that are cut after any line
- * are still valid, so the header announces a trailer, which counts the entries. A checksum would
- * forbid editing or reformatting them. It also runs in browsers.
+ * The header and the trailer of an export. JSON lines that are cut after any line are still valid,
+ * so the header announces a trailer, which counts the entries. A checksum would forbid editing
+ * or reformatting them. It also runs in browsers.
  */
 import { type Fields, isObject } from "./entry-formats.ts";
 import { InputError } from "./input-error.ts";
@@ -10,7 +10,10 @@ import { quantity } from "./quantity.ts";
 const FORMAT = 1;
 const NO_TRAILER = "its trailer is missing, so it was truncated or the export failed";
 
-export const exportHeader = `${JSON.stringify({ epoxyExport: FORMAT })}\n`;
+/** @param takenAtMs the time from which the export's TTLs count */
+export function exportHeader(takenAtMs: number): string {
+  return `${JSON.stringify({ epoxyExport: FORMAT, takenAt: new Date(takenAtMs).toISOString() })}\n`;
+}
 
 /** @param stale whether any read was local */
 export function exportTrailer(keys: number, stale: boolean): string {
@@ -25,6 +28,7 @@ export class ExportFrames {
   #hasTrailer = false;
   #hasUnframed = false;
   #isStale = false;
+  #takenAtMs: number | undefined;
 
   /** Why the file is known to be incomplete, or null. */
   get damage(): string | null {
@@ -40,10 +44,15 @@ export class ExportFrames {
     return this.#isStale;
   }
 
+  /** The time in the header of the current export. Releases up to 0.7.0 wrote none. */
+  get takenAtMs(): number | undefined {
+    return this.#takenAtMs;
+  }
+
   /** @returns whether the object is a header or a trailer, and so no entry. @throws InputError */
   take(fields: Fields): boolean {
-    const { epoxyExport, end, key } = fields;
-    if (key === undefined && epoxyExport !== undefined) this.#open(epoxyExport);
+    const { epoxyExport, takenAt, end, key } = fields;
+    if (key === undefined && epoxyExport !== undefined) this.#open(epoxyExport, takenAt);
     else if (key === undefined && isObject(end)) this.#close(end);
     else {
       if (this.#entries === null) this.#hasUnframed = true;
@@ -53,13 +62,14 @@ export class ExportFrames {
     return true;
   }
 
-  #open(format: unknown): void {
+  #open(format: unknown, takenAt: unknown): void {
     if (format !== FORMAT)
       throw new InputError(
         "it is an export in an unknown format. Import it with the version of Epoxy that wrote it",
       );
     if (this.#entries !== null) this.#damage ??= NO_TRAILER;
     this.#entries = 0;
+    this.#takenAtMs = takenAt === undefined ? undefined : timeOf(takenAt);
   }
 
   #close({ keys, stale }: Fields): void {
@@ -71,7 +81,16 @@ export class ExportFrames {
     else if (this.#entries !== keys)
       this.#damage ??= `its trailer counts ${quantity(keys, "key")}, but it has ${this.#entries}`;
     this.#entries = null;
+    this.#takenAtMs = undefined;
     this.#hasTrailer = true;
     this.#isStale ||= stale;
   }
+}
+
+/** A time without a zone would depend on the machine that imports it. */
+function timeOf(takenAt: unknown): number {
+  const hasZone = typeof takenAt === "string" && /T.*(Z|[+-]\d\d:\d\d)$/.test(takenAt);
+  const ms = hasZone ? Date.parse(takenAt) : Number.NaN;
+  if (!Number.isNaN(ms)) return ms;
+  throw new InputError('"takenAt" must be a time such as 2026-03-01T14:05:00Z. Export it again');
 }

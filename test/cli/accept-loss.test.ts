@@ -88,7 +88,7 @@ test("a single voter accepts a loss, and gets its keys back from a learner and f
   await run(voter, "accept-loss --yes", 0, /nothing was changed.*epoxy members remove dc-2/s);
   assert.deepEqual(readdirSync(folder), files);
 
-  await run(voter, "import learner.backup --only users/", 0, /1 key written/);
+  await run(voter, "import learner.backup --only users/ --allow stale", 0, /1 key written/);
   await run(voter, "get users/ada", 0, /^new/);
   await run(voter, "history flag --version 1", 0, /^on/);
   const { key, value } = JSON.parse(readFileSync(historyFile, "utf8").split("\n")[0]);

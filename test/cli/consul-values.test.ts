@@ -7,6 +7,7 @@ import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { steadyClient } from "../support/clients.ts";
 import { testServer } from "../support/served-cluster.ts";
 import { runCli, startStub } from "./api-stub.ts";
+import { keyLinesOf } from "./import-stage.ts";
 
 const session = "11111111-2222-3333-4444-555555555555";
 const flags = 2n ** 64n - 1n;
@@ -114,8 +115,8 @@ test("export keeps flags, and leaves out locks and the gateway's records", async
   const { client, run } = await served(t);
   for (const { key, value } of original) await client.put(key, value);
   const { stdout, stderr } = await run(["export"]);
-  assert.equal(stdout, linesOf(copied));
-  assert.match(stderr, /^3 keys\n/);
+  assert.equal(keyLinesOf(stdout), linesOf(copied));
+  assert.match(stderr, /^3 keys at/);
   assert.match(stderr, warnings);
 });
 
@@ -134,7 +135,7 @@ test("export and import copy a user's keys whose names only resemble the gateway
     "4 keys written\n",
   );
   for (const { key, value } of records) await client.put(key, value);
-  assert.equal((await run(["export"])).stdout, linesOf(own));
+  assert.equal(keyLinesOf((await run(["export"])).stdout), linesOf(own));
 });
 
 test("import keeps flags, and leaves out the locks and records that an older export has", async (t) => {

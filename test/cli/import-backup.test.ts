@@ -8,6 +8,7 @@ import { gzipSync } from "node:zlib";
 import { importStage } from "./import-stage.ts";
 
 const lease = { id: "1".repeat(32), ttlMs: 5_000 };
+const OTHER = "--allow otherCluster";
 const released = (name: string) =>
   readFileSync(new URL(`../stored/${name}.ndjson`, import.meta.url));
 
@@ -40,11 +41,11 @@ for (const format of [1, 2, 3])
     save({ gz: gzipSync(input) });
     await fill({ "é/kept": "new", "é/newer": "new" });
     assert.match(
-      (await run("import ./gz --only é/ --dry-run")).stdout,
+      (await run(`import ./gz --only é/ --dry-run ${OTHER}`)).stdout,
       /keep é\/kept\n.*2 keys would be written/s,
     );
     assert.equal(
-      (await run("import - --only é/", { input })).stdout,
+      (await run(`import - --only é/ ${OTHER}`, { input })).stdout,
       "2 keys written, 1 different but kept\n",
     );
     const expected = {
@@ -55,10 +56,11 @@ for (const format of [1, 2, 3])
     };
     assert.deepEqual(await stored(), expected);
     assert.equal(
-      JSON.parse((await run("import ./gz --only w6kv --base64 --overwrite --json")).stdout).written,
+      JSON.parse((await run(`import ./gz --only w6kv --base64 --overwrite --json ${OTHER}`)).stdout)
+        .written,
       1,
     );
-    await run("import ./gz --only é/kept --prefix old/");
+    await run(`import ./gz --only é/kept --prefix old/ ${OTHER}`);
     assert.deepEqual(await stored(), { ...expected, "é/kept": "old", "old/é/kept": "old" });
   });
 
@@ -73,17 +75,20 @@ test("leased keys, locks and the gateway's records stay in the backup, and flags
     ["a/queue/.lock/tail", "1"],
   ];
   save({ native: backupOf(2, entries), consul: released("consul-9f3423a") });
-  assert.equal(JSON.parse((await run("import ./native --only a/ --json")).stdout).leased, 3);
+  assert.equal(
+    JSON.parse((await run(`import ./native --only a/ --json ${OTHER}`)).stdout).leased,
+    3,
+  );
   for (const only of [".consul/", ".consul/ --prefix copy/", "locked"])
     assert.match((await run(`import ./consul --only ${only}`)).stderr, /left out/);
-  await run("import ./consul --only flagged");
+  await run(`import ./consul --only flagged ${OTHER}`);
   assert.deepEqual(await stored(), {
     "a/freed": "2",
     flagged: { base64: btoa("\xffconsul1 42 0 \na") },
   });
 });
 
-test("a backup that is corrupt outside of the prefix is refused, and a stale one gets a warning", async (t) => {
+test("a backup that is corrupt outside of the prefix is refused, as are wrong options", async (t) => {
   const { run, save, stored } = await importStage(t);
   const whole = backupOf(3, Object.entries({ "a/k": "1", z: "good" }));
   for (const [file, options, exitCode, message] of [
@@ -95,9 +100,9 @@ test("a backup that is corrupt outside of the prefix is refused, and a stale one
     [whole, "--only=", 2, /--only is empty/],
     [whole, `--only a/ --prefix ${"p".repeat(1_022)}`, 2, /1025 bytes/],
     [whole, "--only z --only a/", 2, /given twice/],
-    [whole, "--only a/ --prefix a/ --dry-run", 0, /it is doubled/],
+    [whole, "--only a/ --prefix a/ --dry-run", 3, /it is doubled/],
     [whole, "--only b/", 3, /no keys with the prefix/],
-    [released("stale-backup-39d1df9"), "--only early --dry-run", 0, /marked as stale/],
+    [released("stale-backup-39d1df9"), "--only early --dry-run", 3, /marked as stale/],
   ]) {
     save({ file });
     const { code, stderr } = await run(`import ./file ${options}`);
@@ -124,7 +129,7 @@ test("a backup that was converted as text is refused with the cause, and with a 
   }
 });
 
-test("--only names the backup's cluster and time, and warns of another cluster, a split name and a stale backup", async (t) => {
+test("--only names the backup's cluster and time, and refuses another cluster, a split name and a stale backup", async (t) => {
   const { run, save, fill, stored, servers } = await importStage(t);
   await fill({ "t/1/plan": "old", "t/10/plan": "old" });
   const own = (await servers[0].app.inject({ url: "/v1/backup" })).body;
@@ -139,12 +144,12 @@ test("--only names the backup's cluster and time, and warns of another cluster, 
     const { code, stderr } = await run(`import ${words} --overwrite --dry-run`);
     assert.match(stderr, warning);
     assert.deepEqual(
-      [code, (await run(`import ${words} --overwrite --strict-source`)).code, await stored()],
-      [0, 3, current],
+      [code, (await run(`import ${words} --overwrite`)).code, await stored()],
+      [3, 3, current],
     );
   }
   const { cluster, clusterId, takenAt } = JSON.parse(own.split("\n")[0]);
-  const { stderr } = await run("import ./own --only t/1/ --overwrite --strict-source");
+  const { stderr } = await run("import ./own --only t/1/ --overwrite");
   assert.equal(
     stderr,
     `The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.\n`,

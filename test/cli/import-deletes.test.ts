@@ -1,4 +1,4 @@
-/** The limit on an import's deletes, their order, and undoing them. */
+/** The limit on an import's deletes, and their order. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { applyPlan, batchesOf, isUndoable } from "../../cli/import/apply.ts";
@@ -22,51 +22,51 @@ async function transactionsOf(plan) {
   return sent;
 }
 
-for (const prefix of ["/", "$é'/"])
-  test(`--max-deletes refuses to empty ${prefix}, and otherwise the printed command restores only the import's deletes`, async (t) => {
-    const { run, save, fill, stored, client, txns, root } = await importStage(t);
-    const before = { [`${prefix}billing/db`]: "1", [`${prefix}orders/db`]: "2" };
-    await fill({ ...before, [`${prefix}retired`]: "3" });
-    await client.delete(`${prefix}retired`);
-    await virtualClock.sleep(2_000);
-    save({ "billing/db": "1" });
-    const words = `import ./billing --prefix ${prefix} --overwrite --prune`;
-    const refused = await run(`${words} --max-deletes 1`);
-    assert.match(refused.stderr, /would delete 2 keys, but --max-deletes is 1/);
-    const dry = await run(`${words} --max-deletes 0 --dry-run --json`);
-    assert.deepEqual(
-      [refused.code, dry.code, JSON.parse(dry.stdout).pruned.keys],
-      [3, 3, Object.keys(before)],
-    );
-    for (const wrong of [
-      `${words} --max-deletes=`,
-      `${words} --max-deletes --dry-run`,
-      "import ./billing --max-deletes 1",
-    ])
-      assert.equal((await run(wrong)).code, 2, wrong);
-    assert.deepEqual(txns, []);
+test("--max-deletes limits the deletes, and the import names the deleted keys", async (t) => {
+  const prefix = "/";
+  const { run, save, fill, stored, txns } = await importStage(t);
+  const before = { [`${prefix}billing/db`]: "1", [`${prefix}orders/db`]: "2" };
+  await fill(before);
+  save({ "billing/db": "1" });
+  const words = `import ./billing --prefix ${prefix} --overwrite --prune`;
+  const refused = await run(`${words} --max-deletes 1`);
+  assert.match(refused.stderr, /would delete 2 of 2 keys, which is more than --max-deletes 1/);
+  const dry = await run(`${words} --max-deletes 0 --dry-run --json`);
+  assert.deepEqual(
+    [refused.code, dry.code, JSON.parse(dry.stdout).pruned.keys],
+    [3, 3, Object.keys(before)],
+  );
+  for (const wrong of [
+    `${words} --max-deletes=`,
+    `${words} --max-deletes --dry-run`,
+    "import ./billing --max-deletes 1",
+  ])
+    assert.equal((await run(wrong)).code, 2, wrong);
+  assert.deepEqual(txns, []);
 
-    const { code, stdout, stderr } = await run(`${words} --max-deletes 2`);
-    assert.deepEqual([code, stdout], [0, "1 key written, 2 deleted\n"]);
-    assert.match(
-      stderr,
-      /deletes most of .*2 of 2 keys.*2 keys were deleted:\n.*billing\/db\n.*orders\/db\n/s,
-    );
-    await run(/epoxy (undelete [\w /:.=+-]*)\n/.exec(stderr)[1], { env: { XDG_STATE_HOME: root } });
-    assert.deepEqual(await stored(), { ...before, [`${prefix}db`]: "1" });
-  });
+  const { code, stdout, stderr } = await run(`${words} --max-deletes 2`);
+  assert.deepEqual([code, stdout], [0, "1 key written, 2 deleted\n"]);
+  assert.match(stderr, /2 keys were deleted:\n.*billing\/db\n.*orders\/db\n/s);
+  assert.deepEqual(await stored(), { [`${prefix}db`]: "1" });
+});
 
-test("an export of staging/ that is pruned into prod/ is refused by --max-deletes, and otherwise warns", async (t) => {
+test("an export of staging/ that is pruned into prod/ is refused, with the option that allows it", async (t) => {
   const { run, save, fill, stored } = await importStage(t);
   const prod = { "prod/db": "1", "prod/flag": "2" };
   await fill({ ...prod, "staging/db": "3" });
-  save({ staging: (await run("export staging/ --verifiable")).stdout });
+  save({ staging: (await run("export staging/")).stdout });
   const words = "import ./staging --prefix prod/ --overwrite --prune";
-  assert.deepEqual(
-    [(await run(`${words} --max-deletes 1`)).code, await stored("prod/")],
-    [3, prod],
-  );
-  assert.match((await run(words)).stderr, /deletes most of .*2 of 2 keys.*epoxy undelete/s);
+  const { code, stderr } = await run(words);
+  assert.deepEqual([code, await stored("prod/")], [3, prod]);
+  assert.match(stderr, /2 of 2 keys, which is more than half.*--max-deletes 2\n/);
+});
+
+test("--prune deletes half of a prefix without an option", async (t) => {
+  const { run, save, fill, stored } = await importStage(t);
+  await fill({ "app/a": "1", "app/b": "2" });
+  save({ "c/a": "1" });
+  const { code } = await run("import ./c --prefix app/ --overwrite --prune");
+  assert.deepEqual([code, await stored()], [0, { "app/a": "1" }]);
 });
 
 test("after a failover, a datacenter that has missed an import's write does not execute its delete first", async (t) => {

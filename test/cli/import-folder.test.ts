@@ -12,7 +12,6 @@ import { CONSUL_LOCK_FLAGS } from "../../lib/input/entry-formats.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { recordAudit } from "../support/audit.ts";
 import { fc } from "../support/fast-check.ts";
-import { virtualClock } from "../support/virtual-clock.ts";
 import { DAY_MS, importStage } from "./import-stage.ts";
 
 const PRUNE = "--prefix app/ --overwrite --prune";
@@ -49,7 +48,7 @@ test("a folder is imported byte for byte, and then only what differs, in one tra
   );
   await client.put("app/ttl", "1", { ttlMs: DAY_MS });
   save({ "c/empty": "full" });
-  assert.equal((await run("import ./c --prefix app/ --strict")).code, 3);
+  assert.equal((await run("import ./c --prefix app/")).code, 3);
   assert.equal(txns.length, 1);
   const { written, kept, atomic, madePermanent } = JSON.parse(
     (await run("import ./c --prefix app/ --overwrite --json")).stdout,
@@ -117,7 +116,7 @@ test("links are followed only within the folder, and --prune spares the keys of 
     ["app", "old"],
   ]);
   await fill({ ...spared, "app/outside": "old", "app/emptied/k": "old" });
-  const { code, stdout, stderr } = await run(`import ./c ${PRUNE}`);
+  const { code, stdout, stderr } = await run(`import ./c ${PRUNE} --allow skipped --max-deletes 2`);
   assert.deepEqual([code, stdout], [0, "3 keys written, 2 deleted\n"]);
   assert.deepEqual(await stored(), { ...spared, "app/a": "1", "app/d/b": "2", "app/alias/b": "2" });
   assert.match(stderr, /c\/out is skipped: it is a link out of the folder.*9 keys are not pruned/s);
@@ -160,7 +159,7 @@ test("--prune spares the keys whose entries an export has, but an import leaves 
     { Key: "lock", Flags: Number(CONSUL_LOCK_FLAGS[0]) },
     { Key: "session", Session: SESSION },
   ];
-  await run(`import - ${PRUNE}`, {
+  await run(`import - ${PRUNE} --max-deletes 1`, {
     input: JSON.stringify(entries.map((entry) => ({ Flags: 0, Value: "MQ==", ...entry }))),
   });
   assert.deepEqual(await stored(), { "app/a": "1", "app/lock": "old", "app/session": "old" });
@@ -215,36 +214,31 @@ test("wrong options, and a source that is empty, incomplete or partly unreadable
   assert.deepEqual(await stored(), { "app/old": "1" });
 });
 
-test("--prune refuses an export that ended between two pages, which can still be imported without it", async (t) => {
-  const { run, save, fill, stored, cluster } = await importStage(t);
-  await fill({ "s/a": "1", "s/b": "2", "app/s/b": "old" });
-  const onePerPage = (list, query) => list({ ...query, limit: 1 });
-  const whole = await run("export s/", { aroundList: onePerPage });
-  assert.equal(whole.stdout, '{"key":"s/a","value":"1"}\n{"key":"s/b","value":"2"}\n');
-  const cut = await run("export s/ --read linearizable", {
-    aroundList: (list, query) => onePerPage(list, query).finally(() => cluster.isolate(1)),
-  });
-  cluster.heal();
-  await virtualClock.sleep(5_000);
-  save({ whole: whole.stdout, cut: cut.stdout, gz: gzipSync(cut.stdout) });
+test("--prune refuses a file without a trailer and a final newline, which can still be imported without it", async (t) => {
+  const { run, save, fill, stored } = await importStage(t);
+  await fill({ "app/k1": "old" });
+  const cut = numbered(1).trimEnd();
+  save({ cut, gz: gzipSync(cut) });
   for (const name of ["cut", "gz"])
-    assert.match((await run(`import ./${name} ${PRUNE}`)).stderr, /last line has no newline/);
-  assert.deepEqual(await stored("app/"), { "app/s/b": "old" });
+    assert.match(
+      (await run(`import ./${name} ${PRUNE} --allow unverifiable`)).stderr,
+      /last line has no newline/,
+    );
+  assert.deepEqual(await stored(), { "app/k1": "old" });
   assert.equal((await run("import ./cut --prefix app/")).stdout, "1 key written\n");
-  await run(`import ./whole ${PRUNE}`);
-  assert.deepEqual(await stored("app/"), { "app/s/a": "1", "app/s/b": "2" });
 });
 
 test("512 changes are one transaction, and of more the deletes wait for every write", async (t) => {
   const { run, save, fill, stored, client, txns } = await importStage(t);
   save({ fits: numbered(511), more: numbered(512) });
   await fill({ "app/a": "old", "one/a": "old" });
+  const allowed = "--allow unverifiable --max-deletes 1";
   assert.equal(
-    (await run("import ./fits --prefix one/ --overwrite --prune")).stdout,
+    (await run(`import ./fits --prefix one/ --overwrite --prune ${allowed}`)).stdout,
     "511 keys written, 1 deleted\n",
   );
   assert.equal(txns.length, 1);
-  const conflict = await run(`import ./more ${PRUNE}`, {
+  const conflict = await run(`import ./more ${PRUNE} ${allowed}`, {
     aroundTxn: (send) => client.put("app/k7", "rival").then(send),
   });
   assert.match(
@@ -268,10 +262,16 @@ test("512 changes are one transaction, and of more the deletes wait for every wr
     });
   };
   assert.deepEqual(
-    [(await run(`import ./more ${PRUNE}`, { aroundTxn: timeOut })).code, await stored("app/a")],
+    [
+      (await run(`import ./more ${PRUNE} ${allowed}`, { aroundTxn: timeOut })).code,
+      await stored("app/a"),
+    ],
     [5, { "app/a": "old" }],
   );
-  assert.equal((await run(`import ./more ${PRUNE}`)).stdout, "512 keys written, 1 deleted\n");
+  assert.equal(
+    (await run(`import ./more ${PRUNE} ${allowed}`)).stdout,
+    "512 keys written, 1 deleted\n",
+  );
   await client.put("app/k7", "later");
   await delayed();
   assert.deepEqual(

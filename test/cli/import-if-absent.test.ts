@@ -89,23 +89,25 @@ test("a key that is created between the read and the write is kept, and reported
     written: 0,
     kept: 1,
     different: { count: 1, keys: ["k"] },
+    skipped: { count: 0, keys: [] },
     leased: 0,
   });
   assert.equal((await rival.get("k")).value, "theirs");
 });
 
-test("kept keys with another value are named, and only --strict makes that or an empty file a failure", async (t) => {
+test("kept keys with another value are named, and fail the import unless --if-absent is given", async (t) => {
   const { client, run } = await served(t);
   const file = (host: string) =>
     Object.entries({ host, port: "5432" }).map(([key, value]) => ({ key, value }));
   await run(file("old"), "--prefix", "shop/");
   const warned = await run(file("new"), "--prefix", "shop/");
-  assert.deepEqual([warned.code, warned.stdout], [0, "0 keys written, 2 were there already\n"]);
+  assert.deepEqual([warned.code, warned.stdout], [3, "0 keys written, 2 were there already\n"]);
   assert.match(warned.stderr, /^1 key exists with another value.*--overwrite:\n {2}shop\/host\n$/);
-  assert.deepEqual(await run(file("new"), "--prefix", "shop/", "--strict"), { ...warned, code: 3 });
+  const accepted = ["--prefix", "shop/", "--if-absent"];
+  assert.deepEqual(await run(file("new"), ...accepted), { ...warned, code: 0 });
+  assert.deepEqual(await run(file("new"), ...accepted, "--strict"), warned);
   assert.equal((await client.get("shop/host")).value, "old");
-  assert.equal((await run(file("old"), "--prefix", "shop/", "--strict")).code, 0);
-  assert.deepEqual([(await run([])).code, (await run([], "--strict")).code], [0, 3]);
+  assert.equal((await run(file("old"), "--prefix", "shop/")).code, 0);
 });
 
 test("a Consul lock on a key is no difference from its export", async (t) => {

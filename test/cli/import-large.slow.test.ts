@@ -12,7 +12,7 @@ test("an import warns that it cannot be undone, and with --split it can be rolle
   const { disk } = cluster.datacenter(1);
   disk.trimmed += disk.changes.splice(0).length;
   save({ "site/db": "bad" });
-  const words = "import ./site --prefix site/ --overwrite --prune --json";
+  const words = "import ./site --prefix site/ --overwrite --prune --max-deletes 70 --json";
 
   const atomic = await run(`${words} --dry-run`);
   assert.match(atomic.stderr, /67 MiB.*cannot be undone.*--split/);

@@ -18,10 +18,10 @@ test("--strip-prefix resets a prefix to its own export, with binary keys and a s
   await fill({ "app/": "root", "app/app/a": "1", apple: "outside" });
   await client.put(Buffer.from("app/\xff", "latin1"), "binary");
   const before = await stored();
-  save({ file: (await run("export app/ --verifiable")).stdout });
+  save({ file: (await run("export app/")).stdout });
   await client.deletePrefix("app/");
   await fill({ "app/a": "new", "app/app/a": "changed" });
-  const { code, stdout, stderr } = await run(`import ./file ${RESET} --strict-source`);
+  const { code, stdout, stderr } = await run(`import ./file ${RESET}`);
   assert.deepEqual([code, stdout], [0, "3 keys written, 1 deleted\n"], stderr);
   assert.deepEqual(await stored(), before);
 });
@@ -37,7 +37,7 @@ test("--strip-prefix renames the keys of every format, keeps existing ones, and 
     bare: '{"key":"s/","value":"1"}\n',
   });
   for (const name of ["epoxy", "consul", "etcd"])
-    assert.equal((await run(`import ./${name} --strip-prefix s/`)).code, 0, name);
+    assert.equal((await run(`import ./${name} --strip-prefix s/ --if-absent`)).code, 0, name);
   for (const [words, message] of [
     ["./mixed --strip-prefix s/", /line 2: its key does not begin with/],
     ["./bare --strip-prefix s/", /key must be 1 to/],
@@ -51,18 +51,16 @@ test("--strip-prefix renames the keys of every format, keeps existing ones, and 
   assert.deepEqual(await stored(), { own: "old", consul: "c", etcd: "e" });
 });
 
-test("--ttls records the time that is left, and an import writes keys with that TTL", async (t) => {
+test("an export records the time that is left, and an import writes keys with that TTL", async (t) => {
   const { run, save, client, stored } = await importStage(t);
   // Virtual time runs on while a command reads its file, so the TTLs are long.
   await client.put("app/ttl", "1", { ttlMs: DAY_MS });
   await client.put("app/held", "2", { lease: await client.lease({ ttlMs: DAY_MS }) });
   await client.put("app/plain", "3");
   await virtualClock.sleep(20_000);
-  const plain = await run("export app/");
-  const { stdout, stderr } = await run("export app/ --ttls");
-  assert.equal(stdout.replace(/,"ttlMs":\d+/, ""), plain.stdout);
-  assert.match(stderr, /^3 keys\n1 key has a lease that has a holder/);
-  const [held, , { ttlMs }] = linesOf(stdout);
+  const { stdout, stderr } = await run("export app/");
+  assert.match(stderr, /^3 keys at .*\n1 key has a lease that has a holder/);
+  const [, held, , { ttlMs }] = linesOf(stdout);
   assert.ok(held.ttlMs === undefined && ttlMs > DAY_MS / 2 && ttlMs < DAY_MS - 15_000, stdout);
   save({ file: stdout });
   const modes = { "a/": "", "b/": "--overwrite", "c/": "--overwrite --prune" };
@@ -71,7 +69,8 @@ test("--ttls records the time that is left, and an import writes keys with that 
     assert.deepEqual(await stored(prefix), { [`${prefix}plain`]: "3", [`${prefix}ttl`]: "1" });
     const { bytes } = await client.raw(`/v1/leases/${(await client.get(`${prefix}ttl`)).lease}`);
     const lease = JSON.parse(Buffer.from(bytes));
-    assert.deepEqual([lease.ttlMs, lease.keys], [ttlMs, [`${prefix}ttl`]]);
+    assert.deepEqual(lease.keys, [`${prefix}ttl`]);
+    assert.ok(lease.ttlMs > DAY_MS / 2 && lease.ttlMs <= ttlMs, String(lease.ttlMs));
   }
 });
 

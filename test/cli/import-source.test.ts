@@ -1,5 +1,5 @@
 /**
- * Sources that are incomplete, stale or the wrong ones: their warnings, `--strict-source` and
+ * Sources that are incomplete, stale or the wrong ones: their refusals, `--allow` and
  * `--tracked-only`.
  */
 import assert from "node:assert/strict";
@@ -8,9 +8,9 @@ import fs, { renameSync, rmSync, symlinkSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { test } from "node:test";
 import { readImport } from "../../console/screens/keys/read-import.ts";
-import { importStage } from "./import-stage.ts";
+import { importStage, keyLinesOf } from "./import-stage.ts";
 
-const PRUNE = "--prefix app/ --overwrite --prune";
+const PRUNE = "--prefix app/ --overwrite --prune --max-deletes 9";
 const git = (cwd: string, words: string) =>
   execFileSync("git", `-c user.name=a -c user.email=a@example.com ${words}`.split(" "), {
     cwd,
@@ -19,17 +19,15 @@ const git = (cwd: string, words: string) =>
   });
 
 /**
- * Asserts that a strict import changes nothing, and that a plain one succeeds with warnings.
- * Returns their codes and paths.
+ * Asserts that the import changes nothing, and succeeds with the options that its refusal names.
+ * Returns the codes and paths of its problems.
  */
 async function problemsOf({ run, stored }, words: string, options = {}): Promise<string[]> {
   const before = await stored();
-  assert.deepEqual(
-    [(await run(`import ${words} --strict-source`, options)).code, await stored()],
-    [3, before],
-    words,
-  );
-  const { code, stdout, stderr } = await run(`import ${words} --json`, options);
+  const refused = await run(`import ${words}`, options);
+  assert.deepEqual([refused.code, await stored()], [3, before], words);
+  const [, allowed] = /anyway, add (.*)/.exec(refused.stderr);
+  const { code, stdout, stderr } = await run(`import ${words} ${allowed} --json`, options);
   assert.equal(code, 0, stderr);
   const { problems } = JSON.parse(stdout);
   for (const { message } of problems) assert.ok(stderr.includes(message), message);
@@ -69,7 +67,36 @@ test("a decomposed name, a doubled prefix and an option in place of the prefix a
   assert.deepEqual(await problemsOf(stage, `./repo ${PRUNE}`), ["doubledPrefix"]);
   for (const name of ["repo", "file"])
     assert.deepEqual(await problemsOf(stage, `./${name} --prefix --dry-run`), ["optionAsPrefix"]);
-  assert.equal((await stage.run("import ./repo --prefix --strict-source")).code, 2);
+});
+
+test("--allow accepts only the problems that it names, and only known codes", async (t) => {
+  const { run, save, stored } = await importStage(t);
+  save({
+    "c/a": "version https://git-lfs.github.com/spec/v1\noid sha256:ab\n",
+    "c/b/.DS_Store": "",
+  });
+  const partly = await run("import ./c --allow skipped");
+  assert.match(partly.stderr, /has 1 problem.*anyway, add --allow lfsPointer\n/);
+  const unknown = await run("import ./c --allow all");
+  assert.deepEqual([partly.code, unknown.code, await stored()], [3, 2, {}]);
+});
+
+test("a source without keys is a problem, also with --if-absent", async (t) => {
+  const stage = await importStage(t);
+  stage.save({ "hidden/.env": "1" });
+  for (const words of ["-", "- --if-absent", "- --split", "./hidden"])
+    assert.deepEqual(await problemsOf(stage, words), ["empty"]);
+});
+
+test("the complete export of an empty prefix is imported, unless --strict is given", async (t) => {
+  const { run } = await importStage(t);
+  const input = (await run("export none/")).stdout;
+  assert.deepEqual(await run("import -", { input }), {
+    code: 0,
+    stdout: "0 keys written\n",
+    stderr: "",
+  });
+  assert.equal((await run("import - --strict", { input })).code, 3);
 });
 
 test("files that git ignores are problems, also in a submodule, and --tracked-only imports what a clone would have", async (t) => {
@@ -93,17 +120,14 @@ test("files that git ignores are problems, also in a submodule, and --tracked-on
   assert.equal((await run(`import ./c ${PRUNE} --tracked-only`, withoutGit)).code, 1);
 
   symlinkSync("missing", `${root}/c/dangling`);
-  assert.equal((await run(`import ./c ${PRUNE} --tracked-only --strict-source`)).code, 0);
+  assert.equal((await run(`import ./c ${PRUNE} --tracked-only`)).code, 0);
   symlinkSync("tls.key", `${root}/c/link`);
   git(root, "add c/link");
   assert.deepEqual(await problemsOf(stage, `./c ${PRUNE} --tracked-only`), ["skipped link"]);
   assert.deepEqual(await stored(), { "app/é": "1", "app/sub/b": "2" });
 
   assert.deepEqual(
-    [
-      (await run("import ./dist --tracked-only")).code,
-      (await run("import ./dist --strict-source")).code,
-    ],
+    [(await run("import ./dist --tracked-only")).code, (await run("import ./dist")).code],
     [2, 0],
   );
 });
@@ -113,7 +137,7 @@ test("the keys of a sparse checkout or a missing submodule are not pruned, but t
   const { root, run, save, stored } = stage;
   save({ "c/eu/a": "1", "c/eu/removed": "1", "c/us/east/a": "2", "c/us/west/a": "3" });
   for (const words of ["init", "add .", "commit -m a"]) git(root, words);
-  await run(`import ./c ${PRUNE} --strict-source`);
+  await run(`import ./c ${PRUNE}`);
   await stage.fill({ "app/sub/a": "4" });
   git(root, "sparse-checkout set c/eu");
   git(root, `update-index --add --cacheinfo 160000,${"1".repeat(40)},c/sub`);
@@ -160,21 +184,19 @@ for (const removesOld of [false, true])
       return read(path, ...rest);
     });
     syncBuiltinESMExports();
-    await run("import ./ --strict-source").finally(() => {
+    await run("import ./").finally(() => {
       mock.restore();
       syncBuiltinESMExports();
     });
     assert.deepEqual(await stored(), { crt: "2", key: "2", new: "2", mounted: "0" });
   });
 
-test("a verifiable export is refused if it lacks any line, and a plain one cannot prove that it is complete", async (t) => {
+test("an export is refused if it lacks any line, and a plain one cannot prove that it is complete", async (t) => {
   const stage = await importStage(t);
   const { run, save, fill, stored } = stage;
   await fill({ "s/a": "MQ==", "s/b": "Mg==" });
-  const plain = (await run("export s/")).stdout;
-  const whole = (await run("export s/ --verifiable")).stdout;
-  assert.equal(whole, `{"epoxyExport":1}\n${plain}{"end":{"keys":2,"stale":false}}\n`);
-  assert.equal((await run("export s/ --verifiable --snapshot")).stdout, whole);
+  const whole = (await run("export s/")).stdout;
+  const plain = keyLinesOf(whole);
   const lines = whole.split(/(?<=\n)/);
   const cut = lines.slice(0, 2).join("");
   const inConsole = (text: string) =>
@@ -197,7 +219,7 @@ test("a verifiable export is refused if it lacks any line, and a plain one canno
     "1 key written\n",
   );
   for (const input of [whole, `\ufeff${whole.replaceAll("\n", "\r\n").trimEnd()}`]) {
-    const { code, stderr } = await run(`import - ${PRUNE} --strict-source`, { input });
+    const { code, stderr } = await run(`import - ${PRUNE}`, { input });
     assert.deepEqual(
       [code, stderr, await stored("app/")],
       [0, "", { "app/s/a": "MQ==", "app/s/b": "Mg==" }],
@@ -206,25 +228,29 @@ test("a verifiable export is refused if it lacks any line, and a plain one canno
   }
   save({ plain });
   assert.deepEqual(await problemsOf(stage, `./plain ${PRUNE}`), ["unverifiable"]);
-  for (const input of ["", plain, whole + plain])
+  for (const input of [plain, whole + plain]) {
     assert.equal((await run("import - --strict-source", { input })).code, 3);
+    assert.equal((await run("import -", { input })).code, 0);
+  }
 });
 
-test("a verifiable export records that it is stale or has failed, and then prunes nothing", async (t) => {
+test("an export records that it is stale or has failed, and then prunes nothing", async (t) => {
   const stage = await importStage(t);
   const { run, fill, cluster, urlOf } = stage;
   await fill({ a: "1" });
   await cluster.read(3, "a");
   cluster.isolate(3);
-  const exported = async (words: string) =>
-    (await run(`export --verifiable --api ${urlOf(3)} ${words}`)).stdout;
-  const input = await exported("a");
-  assert.equal(await exported("a --read local"), input);
-  const { code, stderr } = await run(`import - ${PRUNE}`, { input });
+  const exported = async (words: string) => (await run(`export --api ${urlOf(3)} ${words}`)).stdout;
+  const input = await exported("a --read local");
+  const inConsole = (allowStale: boolean) =>
+    readImport(new Blob([input]), { signal: t.signal, mayWrite: () => true, allowStale });
+  await assert.rejects(inConsole(false), /select "Accept a stale export"/);
+  assert.equal((await inConsole(true)).entries.length, 1);
+  const { code, stderr } = await run(`import - ${PRUNE} --allow stale`, { input });
   assert.match(stderr, /marked as stale/);
   assert.deepEqual([code, await problemsOf(stage, "- --prefix app/", { input })], [2, ["stale"]]);
   assert.match(
-    (await run("import -", { input: await exported("a --read linearizable") })).stderr,
+    (await run("import -", { input: await exported("a") })).stderr,
     /trailer is missing/,
   );
 });

@@ -12,6 +12,9 @@ import { runCli } from "./api-stub.ts";
 
 export const DAY_MS = 86_400_000;
 
+/** An export without its header and trailer. */
+export const keyLinesOf = (text: string) => text.replace(/^\{"(epoxyExport|end)":.*\n/gm, "");
+
 export async function importStage(t: TestContext, deps = {}, token?: string) {
   // The virtual clock would run on while the commands are loaded.
   await Promise.all(
@@ -35,6 +38,7 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
   t.after(() => rmSync(root, { recursive: true }));
   const client = virtualClient(t, { endpoints: [urlOf(2)], token });
   const txns = [];
+  const paths = [];
   return {
     cluster,
     servers,
@@ -42,6 +46,8 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
     client,
     root,
     txns,
+    /** Of the requests for which the client has no method. */
+    paths,
     /** In `words`, `./` stands for the temporary folder. */
     run(
       words: string,
@@ -50,6 +56,8 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
         env = {},
         aroundTxn = (send) => send(),
         aroundPut = (send) => send(),
+        aroundPropose = (send) => send(),
+        aroundSnapshot = (snapshot, query) => snapshot(query),
         aroundList = (list, query) => list(query),
       } = {},
     ) {
@@ -59,6 +67,9 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
           ...real,
           list: (query) => aroundList(real.list, query),
           put: (...args) => aroundPut(() => real.put(...args)),
+          snapshot: (query) => aroundSnapshot(real.snapshot, query),
+          propose: (...args) => aroundPropose(() => real.propose(...args)),
+          raw: (path, options) => paths.push(path) && real.raw(path, options),
           txn: (txn) => txns.push(txn) && aroundTxn(() => real.txn(txn)),
         };
       };

@@ -22,7 +22,13 @@ const stored = [
 ];
 const lines = stored.map((entry) => `${JSON.stringify(entry)}\n`).join("");
 const commandsOf = (seen: readonly Seen[]) =>
-  seen.flatMap(({ body }) => JSON.parse(body).commands as { key: unknown; value?: unknown }[]);
+  seen.flatMap(({ body }) => JSON.parse(body).commands as { key: unknown; newValue?: unknown }[]);
+const overwriting = ({ key, value }) => ({
+  kind: "checkAndSet",
+  key,
+  newValue: value,
+  expectPermanent: true,
+});
 const done = ({ body }: Seen, ok = true): Reply => {
   const results = (JSON.parse(body).commands as unknown[]).map(() =>
     ok ? { ok, version: 1 } : { ok, error: "expectedValueDoesNotMatch" },
@@ -55,20 +61,17 @@ test("export writes a line for each key of every page, without control character
   };
   const stub = await startStub(pages);
   t.after(() => stub.close());
-  const { code, stdout, stderr } = await runCli(["export", "--api", stub.url]);
+  const { code, stdout, stderr } = await runCli(["export", "--no-snapshot", "--api", stub.url]);
   assert.equal(code, 0);
-  assert.match(stderr, /^4 keys\n1 key has a TTL or a lease.*\n$/);
-  const written = stdout.trimEnd().split("\n");
+  assert.match(stderr, /^4 keys\n1 key has a lease that has a holder.*\n$/);
+  const written = stdout.trimEnd().split("\n").slice(1, -1);
   assert.deepEqual(
     written.map((line) => JSON.parse(line)),
     stored,
   );
   assert.doesNotMatch(stdout.replaceAll("\n", ""), /\p{Cc}/u);
   const { sent } = await importing(stdout, (seen) => done(seen));
-  assert.deepEqual(
-    commandsOf(sent),
-    stored.slice(0, 3).map((entry) => ({ kind: "set", ...entry })),
-  );
+  assert.deepEqual(commandsOf(sent), stored.slice(0, 3).map(overwriting));
 });
 
 test("import takes the largest value, also if JSON escapes each of its characters", async () => {
@@ -82,7 +85,7 @@ test("import takes the largest value, also if JSON escapes each of its character
     [1, true],
   );
   assert.deepEqual(commandsOf(sent), [
-    { kind: "set", key: "a", value: { base64: Buffer.from(value).toString("base64") } },
+    overwriting({ key: "a", value: { base64: Buffer.from(value).toString("base64") } }),
   ]);
 });
 
@@ -98,7 +101,7 @@ for (const [name, bytes] of saved)
     assert.equal(stdout, "3 keys written\n");
     assert.match(stderr, /^1 key with a lease left out/m);
     assert.deepEqual(
-      commandsOf(sent).map(({ value }) => value),
+      commandsOf(sent).map(({ newValue }) => newValue),
       stored.slice(0, 3).map(({ value }) => value),
     );
   });
@@ -150,7 +153,7 @@ test("the last line of a key counts, and a request to a busy datacenter is retri
   const state = new Map<string, string>();
   const { code, stderr } = await importing(many, (seen, number) => {
     if (number === 3) return busy;
-    for (const { key, value } of commandsOf([seen])) state.set(String(key), String(value));
+    for (const { key, newValue } of commandsOf([seen])) state.set(String(key), String(newValue));
     return done(seen);
   });
   assert.equal(code, 0, stderr);
@@ -166,7 +169,7 @@ test("the last line of a key counts also if the request with its previous line i
   );
   assert.equal(code, 0, stderr);
   assert.deepEqual(
-    commandsOf(sent).map(({ value }) => value),
+    commandsOf(sent).map(({ newValue }) => newValue),
     ["old", "old", "new"],
   );
 });
@@ -185,10 +188,10 @@ test("a failed import reports its progress, and whether a retry can succeed", as
   }
 });
 
-test("an export without keys is imported with a warning", async () => {
+test("an input without keys and without a trailer fails", async () => {
   for (const saved of ["", "[]", '{"header":{"revision":2}}']) {
     const { code, stdout, stderr } = await importing(saved, (seen) => done(seen));
-    assert.deepEqual([code, stdout], [0, "0 keys written\n"]);
+    assert.deepEqual([code, stdout], [3, ""]);
     assert.match(stderr, /^The input has no keys\. Check that the export succeeded/);
   }
 });
@@ -227,7 +230,7 @@ test("import decodes Consul's export, also gzipped, and reports its flags", asyn
       "The flags of 1 key are not kept. To keep them, run `consul kv import` through `epoxy consul-gateway`.\n",
     ],
   );
-  assert.deepEqual(commandsOf(sent), [{ kind: "set", key: "db/port", value: "5432" }]);
+  assert.deepEqual(commandsOf(sent), [overwriting({ key: "db/port", value: "5432" })]);
 });
 
 test("a file that is refused only at its end is not written, until an option allows it", async () => {
@@ -241,6 +244,6 @@ test("a file that is refused only at its end is not written, until an option all
     assert.deepEqual([refused.code, refused.sent], [2, []]);
     assert.ok(refused.stderr.includes(option.join(" ")), refused.stderr);
     const { sent } = await importing(JSON.stringify(json), (seen) => done(seen), ...option);
-    assert.deepEqual(commandsOf(sent), [{ kind: "set", key: "a", value: "1" }]);
+    assert.deepEqual(commandsOf(sent), [overwriting({ key: "a", value: "1" })]);
   }
 });

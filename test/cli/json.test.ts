@@ -36,7 +36,7 @@ test("results and failures are one document each, with the exit code of the plai
       "del none",
       "del x/ --prefix",
       "cp k c",
-      "import -",
+      "import - --allow empty",
       "lock-status k",
       "lease list",
     ],
@@ -53,6 +53,7 @@ test("results and failures are one document each, with the exit code of the plai
     ],
     3: [
       "get none",
+      "import -",
       "put k v --if-absent",
       "cas k --absent --value v",
       "mv none other",

@@ -1,4 +1,4 @@
-/** `epoxy export --snapshot`, and `epoxy watch --batch` from its position. */
+/** `epoxy export` at a datacenter without a quorum, and `epoxy watch --batch` from its position. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { steadyClient } from "../support/clients.ts";
 import { adminToken } from "../support/served-cluster.ts";
 import { runCli } from "./api-stub.ts";
+import { keyLinesOf } from "./import-stage.ts";
 import { laggingCluster, runAt } from "./lagging-cluster.ts";
 
 test("with a partitioned datacenter, and a healthy one", async (t) => {
@@ -18,15 +19,18 @@ test("with a partitioned datacenter, and a healthy one", async (t) => {
     client.txn({ checks: [], commands: keys.map((key) => ({ kind: "set", key, value: "1" })) });
   await write(Array.from({ length: 70 }, (_, i) => `a/${i}`));
 
-  await t.test("a snapshot has the lines of an export, and is stale only on request", async () => {
-    const { code, stdout, stderr } = await runAt([behind, healthy], "export", "--snapshot");
-    assert.deepEqual([code, stdout], [0, (await runAt([healthy], "export")).stdout]);
+  await t.test("a snapshot has the keys of a list, and is stale only on request", async () => {
+    const { code, stdout, stderr } = await runAt([behind, healthy], "export");
+    assert.deepEqual(
+      [code, keyLinesOf(stdout)],
+      [0, keyLinesOf((await runAt([healthy], "export", "--no-snapshot")).stdout)],
+    );
     assert.match(stderr, /^72 keys at position \S+\n$/);
     const [strict, local] = await Promise.all(
-      [[], ["--read", "local"]].map((more) => runAt([behind], "export", "--snapshot", ...more)),
+      [[], ["--read", "local"]].map((more) => runAt([behind], "export", ...more)),
     );
     assert.deepEqual(
-      [strict.code, strict.stdout, local.stdout],
+      [strict.code, keyLinesOf(strict.stdout), keyLinesOf(local.stdout)],
       [4, "", '{"key":"early","value":"1"}\n'],
     );
   });
@@ -34,9 +38,7 @@ test("with a partitioned datacenter, and a healthy one", async (t) => {
   await t.test(
     "a command gets the next transaction in one run, and can retry all of it",
     async () => {
-      const { position } = JSON.parse(
-        (await runAt([healthy], "export", "a/", "--snapshot", "--json")).stderr,
-      );
+      const { position } = JSON.parse((await runAt([healthy], "export", "a/", "--json")).stderr);
       await write(["a/1", "a/2", "b"]);
       const file = join(folder, "batch");
       const { code, stderr } = await watch(

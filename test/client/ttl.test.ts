@@ -228,8 +228,8 @@ test("an export that begins at a learner has the time that a key has left", asyn
   const assertLeft = async (expectedMs: number, endpoints: string[], prefix = "invite/") => {
     const pages: string[] = [];
     const onPage = (lines: string) => void pages.push(lines);
-    await exportPrefix(virtualClient(t, { endpoints }), { prefix, ttls: true, onPage });
-    assert.ok(Math.abs(JSON.parse(pages[0]).ttlMs - expectedMs) < 2_500, pages[0]);
+    await exportPrefix(virtualClient(t, { endpoints }), { prefix, onPage });
+    assert.ok(Math.abs(JSON.parse(pages[1]).ttlMs - expectedMs) < 2_500, pages[1]);
   };
   const voter = await serve(1);
   await virtualClient(t, { endpoints: [voter] }).put("invite/a", "open", { ttlMs: 60_000 });

@@ -97,8 +97,8 @@ test("every voter loses a record, and the cluster returns from the one that acce
     );
     await epoxy(osaka, 0, "backup", removed, "--incomplete");
     assert.match(readFileSync(removed, "utf8"), /deleted\/key/);
-    await epoxy(paris, 0, "import", learned, "--only", "deleted/", "--dry-run");
-    await epoxy(paris, 0, "import", learned, "--only", "deleted/");
+    await epoxy(paris, 0, "import", learned, "--only", "deleted/", "--allow", "stale", "--dry-run");
+    await epoxy(paris, 0, "import", learned, "--only", "deleted/", "--allow", "stale");
     for (const [name, each] of Object.entries({ tokyo, lima })) {
       await each.loseDisk();
       each.start();

@@ -139,7 +139,7 @@ test("put, get, checkAndSet and delete of the largest key and value", async () =
   assert.equal((await client.put(key, LARGEST, { idempotencyKey })).version, written.version);
   await assert.rejects(client.put(key, `${LARGEST}v`), tooLarge);
   await assert.rejects(client.put(`${key}k`, "v"), { name: "NothingHappened" });
-  assert.equal((await client.add(key, 1)).results[0]?.ok, false);
+  await assert.rejects(client.add(key, 1), { code: "notACounter" });
   await client.delete(key);
   await settle();
   assert.equal(watched.omitted.size, 0);
@@ -281,7 +281,7 @@ test("import, export, backup and restore of the largest keys and values", async 
   await writeFile(lines, entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
   await epoxy("import", lines);
   await settle();
-  const exported = (await epoxy("export", "imported/")).trim().split("\n");
+  const exported = (await epoxy("export", "imported/")).trim().split("\n").slice(1);
   for (const [i, { value }] of entries.entries())
     assert.ok(isSame((JSON.parse(exported[i] ?? "{}") as KeyResponse).value, value));
 

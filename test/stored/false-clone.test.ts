@@ -47,7 +47,8 @@ test("the backups of a falsely marked majority have every acknowledged write", a
   const [{ url, client }] = datacenters;
   assert.equal((await client.get("app/everywhere")).value, "1");
 
-  const words = ["--api", url, "import", fileOf(1), "--only", "app/", "--overwrite"];
+  const options = "--only app/ --overwrite --allow stale --allow otherCluster".split(" ");
+  const words = ["--api", url, "import", fileOf(1), ...options];
   const difference = await runCli([...words, "--dry-run"]);
   assert.match(difference.stdout, /app\/late/, difference.stderr);
   assert.doesNotMatch(difference.stdout, /app\/everywhere/);

@@ -8,7 +8,7 @@ import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { Dialog } from "../../ui/dialog.tsx";
-import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import { ErrorNotice } from "../../ui/notice.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
 /** The browser holds the whole file until it is saved. */
@@ -18,7 +18,6 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const { client } = useSession();
   const signal = useCloseSignal();
   const [progress, setProgress] = useState("");
-  const [warning, setWarning] = useState<string | null>(null);
   const { isBusy, error, run } = useAction();
   const download = async (): Promise<void> => {
     const parts: Blob[] = [];
@@ -31,31 +30,25 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
         throw new Error(
           `the export is larger than ${formatBytes(EXPORT_BYTES_MAX)}, so nothing was saved: use epoxy export`,
         );
-      setProgress(`${plural(keys, "key")}, ${formatBytes(bytes)}`);
+      if (keys > 0) setProgress(`${plural(keys, "key")}, ${formatBytes(bytes)}`);
     };
-    setWarning(null);
-    const { keys, stale, warnings } = await exportPrefix(client, { prefix, signal, onPage });
+    const { keys, warnings } = await exportPrefix(client, { prefix, signal, onPage });
     const name = `${["epoxy", ...(labelOf(prefix, 80).match(/\w+/g) ?? [])].join("-")}.jsonl`;
     saveFile(new Blob(parts, { type: "application/jsonl" }), name);
-    const summary = [`Exported ${plural(keys, "key")} to ${name}.`, ...warnings].join(" ");
-    // The screen shows a result as a success, so the dialog stays open for this warning.
-    if (stale !== null) setWarning(`${stale} ${summary}`);
-    else onDone(summary);
+    onDone([`Exported ${plural(keys, "key")} to ${name}.`, ...warnings].join(" "));
   };
   const submit = { label: "Download", isDisabled: isBusy };
   return (
     <Dialog title="Export keys" onClose={onClose} onSubmit={() => run(download)} submit={submit}>
       <p>
-        Saves all keys{prefix !== "" && " with the prefix "}
-        <span class="bytes">{labelOf(prefix)}</span> as JSON lines. It is not a snapshot: keys that
-        are written meanwhile may be missing.
+        Saves a snapshot of all keys{prefix !== "" && " with the prefix "}
+        <span class="bytes">{labelOf(prefix)}</span> as JSON lines.
       </p>
       <p class="muted">
-        The limit is {formatBytes(EXPORT_BYTES_MAX)}. For more, use <code>epoxy export</code>, which
-        writes the same format.
+        The limit is {formatBytes(EXPORT_BYTES_MAX)}. For more, or without a quorum, use{" "}
+        <code>epoxy export</code>, which writes the same format.
       </p>
       {isBusy && <p role="status">Exporting… {progress}</p>}
-      {warning !== null && <Notice tone="warning">{warning}</Notice>}
       <ErrorNotice error={error} />
     </Dialog>
   );

@@ -2,8 +2,9 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { createImportReader } from "../../../epoxy-client/src/bulk/import-reads.ts";
 import { fromWire, toShortWire } from "../../../epoxy-client/src/core/bytes.ts";
+import { mayBeHeld } from "../../../epoxy-client/src/kv/ttl.ts";
 import { entryFormats } from "../../../lib/input/entry-formats.ts";
-import { adviceAfter, type ImportCounts, writeEntries } from "../../../lib/input/import-writes.ts";
+import { adviceAfter, type NamedKeys, writeEntries } from "../../../lib/input/import-writes.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { binaryOf, labelOf } from "../../core/bytes.ts";
 import { formatBytes, formatCount, plural } from "../../core/format.ts";
@@ -15,6 +16,7 @@ import { Dialog } from "../../ui/dialog.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import {
   ALLOW_INCOMPLETE,
+  ALLOW_STALE,
   IMPORT_BYTES_MAX,
   type ImportOptions,
   type ImportPlan,
@@ -38,6 +40,7 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
     choice: 0,
     format: undefined,
     allowIncomplete: false,
+    allowStale: false,
     prefix: "",
     overwrites: false,
   });
@@ -48,23 +51,25 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
   const entries = plan.data?.entries ?? [];
   const write = async (): Promise<void> => {
     setDone(0);
-    const { written, kept, different } = await writeEntries([entries], {
+    const { written, kept, different, skipped, expired } = await writeEntries([entries], {
       ifAbsent: !overwrites,
       commandsMax: fixedLimits.commandsMax,
       // A browser has few connections, and the page needs some itself.
       requestsMax: 1,
       toShortWire: (bytes) => toShortWire(fromWire(bytes)),
+      mayBeHeld,
       read: createImportReader(client, { prefix, keyCount: entries.length, signal: closed }),
       propose: async (commands) => (await client.propose(commands, { signal: closed })).results,
       put: (key, value, options) => client.put(key, value, { ...options, signal: closed }),
-      onProgress: (counts) => setDone(counts.written + counts.kept),
+      onProgress: (counts) =>
+        setDone(counts.written + counts.kept + counts.skipped.count + counts.expired),
     });
-    const summary = `Imported ${plural(written, "key")}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}`;
-    if (different.count === 0) onDone(summary);
+    const summary = `Imported ${plural(written, "key")}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}${expired > 0 ? ` Left out ${plural(expired, "expired key")}.` : ""}`;
+    if (different.count + skipped.count === 0) onDone(summary);
     else
       onDone(
         <>
-          {summary} <Different {...different} />
+          {summary} {overwrites ? <Skipped {...skipped} /> : <Different {...different} />}
         </>,
         "warning",
       );
@@ -95,12 +100,6 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
         isDisabled={isBusy}
         onChange={(change) => setFields((last) => ({ ...last, ...change }))}
       />
-      {overwrites && (
-        <Notice tone="warning">
-          An overwritten key loses its lease. If it has one, as a lock does, it will no longer
-          expire.
-        </Notice>
-      )}
       {file !== undefined && plan.data === undefined && plan.error === null && (
         <p role="status">Checking the file…</p>
       )}
@@ -118,7 +117,7 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
 }
 
 /** Reads and checks the chosen file, and again whenever an option changes its entries. */
-function useImportPlan({ file, choice, format, allowIncomplete, prefix }: Fields) {
+function useImportPlan({ file, choice, format, allowIncomplete, allowStale, prefix }: Fields) {
   const { may } = useSession();
   const read = async (signal: AbortSignal): Promise<ImportPlan | undefined> => {
     if (file === undefined) return undefined;
@@ -132,19 +131,38 @@ function useImportPlan({ file, choice, format, allowIncomplete, prefix }: Fields
     return readImport(file, {
       format,
       allowIncomplete,
+      allowStale,
       prefix,
       signal,
       mayWrite: (key) => may("write", key),
     });
   };
-  return useLoad(read, [choice, format, allowIncomplete, prefix]);
+  return useLoad(read, [choice, format, allowIncomplete, allowStale, prefix]);
 }
 
-function Different({ count, keys }: ImportCounts["different"]): JSX.Element {
+function Different(named: NamedKeys): JSX.Element {
   return (
     <>
-      The file has another value for {plural(count, "key")}. To write the file's values, import it
-      again with "Overwrite keys that exist".
+      The file has another value for {plural(named.count, "key")}. To write the file's values,
+      import it again with "Overwrite keys that exist".
+      <Keys {...named} />
+    </>
+  );
+}
+
+function Skipped(named: NamedKeys): JSX.Element {
+  return (
+    <>
+      Skipped {plural(named.count, "key")}. A key is not overwritten while its lease has a holder,
+      or while it keeps changing.
+      <Keys {...named} />
+    </>
+  );
+}
+
+function Keys({ count, keys }: NamedKeys): JSX.Element {
+  return (
+    <>
       {keys.map((key) => (
         <p key={binaryOf(key)} class="bytes">
           {labelOf(key, 100)}
@@ -208,6 +226,13 @@ function ImportFields({ fields, isDisabled, onChange }: FieldsProps): JSX.Elemen
           onChange={(e) => onChange({ allowIncomplete: e.currentTarget.checked })}
         />{" "}
         {ALLOW_INCOMPLETE}
+      </label>
+      <label>
+        <input
+          type="checkbox"
+          onChange={(e) => onChange({ allowStale: e.currentTarget.checked })}
+        />{" "}
+        {ALLOW_STALE}
       </label>
     </fieldset>
   );

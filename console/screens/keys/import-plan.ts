@@ -4,10 +4,12 @@ import type { Entry, EntryFormat } from "../../../lib/input/entry-formats.ts";
 /** After decompression. The tab holds all entries in memory. */
 export const IMPORT_BYTES_MAX: number = 32 * 1024 * 1024;
 export const ALLOW_INCOMPLETE = "Accept an incomplete export";
+export const ALLOW_STALE = "Accept a stale export";
 
 export type ImportOptions = {
   readonly format: EntryFormat | undefined;
   readonly allowIncomplete: boolean;
+  readonly allowStale: boolean;
   readonly prefix: string;
 };
 /** `entries` has each key once, and no key with a lease. `warnings`: what cannot be kept. */

@@ -1,6 +1,6 @@
 /** Validates a whole import file with the parsers of `epoxy import`. Loaded on demand. */
 import { decompressed } from "../../../lib/input/compression.ts";
-import { EntryDecoder } from "../../../lib/input/entries.ts";
+import { EntryDecoder, STALE_EXPORT } from "../../../lib/input/entries.ts";
 import type { Entry, EntryBytes } from "../../../lib/input/entry-formats.ts";
 import { InputError } from "../../../lib/input/input-error.ts";
 import { jsonValuesOf } from "../../../lib/input/json-values.ts";
@@ -10,6 +10,7 @@ import { binaryOf, labelOf } from "../../core/bytes.ts";
 import { formatBytes } from "../../core/format.ts";
 import {
   ALLOW_INCOMPLETE,
+  ALLOW_STALE,
   IMPORT_BYTES_MAX,
   type ImportOptions,
   type ImportPlan,
@@ -25,7 +26,7 @@ const SLICE_MS = 50;
 /** @throws InputError */
 export async function readImport(
   file: Blob,
-  { signal, mayWrite, ...options }: Reading,
+  { signal, mayWrite, allowStale, ...options }: Reading,
 ): Promise<ImportPlan> {
   const decoder = new EntryDecoder({ limits: fixedLimits, ...options });
   const byKey = new Map<string, Entry>();
@@ -44,6 +45,11 @@ export async function readImport(
       }
     }
     const warnings = decoder.finish().map(withoutFlags);
+    if (decoder.frames.isStale) {
+      if (!allowStale)
+        throw new InputError(`it is marked as stale. Export it again, or select "${ALLOW_STALE}"`);
+      warnings.push(STALE_EXPORT);
+    }
     if (repeated > 0) warnings.push(repeatedKeysWarning(repeated));
     return { entries: [...byKey.values()], warnings };
   } catch (error) {

@@ -1,4 +1,4 @@
-/** The reads of a move and of an import that keeps keys, for the commands and the console. */
+/** The reads of a move and of an import, for the commands and the console. */
 
 import type { Client } from "../client.ts";
 import type { Bytes, WireBytes } from "../core/bytes.ts";
@@ -17,21 +17,21 @@ const listTimeoutMs = 2_000;
 /**
  * Returns a function that reads keys linearizably. Reading each key costs more than writing it in a
  * batch, so one list replaces all reads if the prefix is empty. That list may fail, for example
- * because the token covers only a part of the prefix.
+ * because the token covers only a part of the prefix. With `isRetry`, each key is read.
  */
 export function createImportReader(
   client: Pick<Client, "get" | "list">,
   { prefix, keyCount, signal }: Destination,
-): (keys: readonly WireBytes[]) => Promise<(KeyResponse | null)[]> {
+): (keys: readonly WireBytes[], isRetry?: boolean) => Promise<(KeyResponse | null)[]> {
   let isEmpty = keyCount < manyKeys ? Promise.resolve(false) : undefined;
-  return async (keys) => {
+  return async (keys, isRetry = false) => {
     isEmpty ??= client
       .list({ prefix, limit: 1, read: "linearizable", timeoutMs: listTimeoutMs, signal })
       .then(
         ({ entries, cursor }) => entries.length === 0 && cursor === null,
         () => false,
       );
-    return (await isEmpty)
+    return !isRetry && (await isEmpty)
       ? keys.map(() => null)
       : Promise.all(keys.map((key) => client.get(key, { signal })));
   };

@@ -3,11 +3,12 @@ import type { WireBytes } from "./bytes.ts";
 
 /** A value, null for an absent key, or any value with this version. */
 export type ExpectedState = WireBytes | null | { readonly version: number };
-/** `expectNoneOf: [null]`: the key must exist. */
+/** `expectNoneOf: [null]`: the key must exist. `expectPermanent`: it must have no lease. */
 export type Expect =
   | { readonly expectOneOf: readonly ExpectedState[] }
   | { readonly expectNoneOf: readonly ExpectedState[] }
-  | { readonly expectVersion: number };
+  | { readonly expectVersion: number }
+  | { readonly expectPermanent: true };
 
 export type SimpleCommandJson =
   | {

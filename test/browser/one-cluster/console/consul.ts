@@ -33,7 +33,7 @@ test("the console shows Consul's flags and lock, keeps the current holder, and c
   );
   await shown.press("Export");
   await shown.confirm("Download", "The Consul locks of 1 key are not copied");
-  assert.deepEqual(JSON.parse(await page.evaluate("saved.text()")), {
+  assert.deepEqual(JSON.parse((await page.evaluate("saved.text()")).split("\n")[1]), {
     key: "leader",
     value: stored("zürich", FLAGS, 1, null),
   });

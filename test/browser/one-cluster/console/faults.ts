@@ -89,7 +89,7 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
     );
   });
 
-  test("an export without a quorum is saved with a warning that it is stale", async (t) => {
+  test("an export without a quorum fails, and saves nothing", async (t) => {
     const { cluster, shown } = await openBehindProxy(t, "#/keys");
     await cluster.propose(1, set("key", "old"));
     await shown.page.evaluate(
@@ -98,11 +98,8 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
     await shown.press("Export");
     cluster.isolate(1);
     await shown.press("Download");
-    await shown.sees("This export is stale", "dialog");
-    assert.deepEqual(JSON.parse(await shown.page.evaluate("saved.text()")), {
-      key: "key",
-      value: "old",
-    });
+    await shown.page.waitForSelector("dialog [role=alert]");
+    assert.equal(await shown.page.evaluate("globalThis.saved"), undefined);
   });
 
   test("a learner's console says what it cannot do, and polls a key only while it is suspended", async (t) => {

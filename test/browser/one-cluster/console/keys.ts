@@ -126,13 +126,13 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await eventually(
       "the download",
       hangTimeoutMs,
-      () => existsSync(file) && readFileSync(file, "utf8").split("\n").length === 1_103,
+      () => existsSync(file) && readFileSync(file, "utf8").split("\n").length === 1_105,
     );
     const lines = [
       '{"key":"move/bytes","value":{"base64":"/wA="}}',
       '{"key":"move/control","value":"\\u007f\\n"}',
     ];
-    assert.deepEqual(readFileSync(file, "utf8").split("\n", 2), lines);
+    assert.deepEqual(readFileSync(file, "utf8").split("\n", 3).slice(1), lines);
 
     await shown.press("Delete prefix");
     await shown.sees("1,102 keys with the prefix move/");
@@ -202,9 +202,21 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.press("Import");
     await choose("consul.json.gz", content);
     await shown.find("checkbox", "Overwrite keys that exist").click();
-    await shown.sees("An overwritten key loses its lease");
     await shown.confirm("Import 2 keys", "Imported 2 keys.");
     assert.deepEqual(await values(), ["new", "new"]);
+  });
+
+  test("an import that overwrites skips the key of a leader", async (t) => {
+    const client = clientAt(t, cluster.api(1).url);
+    await client.put("held/leader", "paris", { lease: await client.lease({ ttlMs: 3_600_000 }) });
+    const file = join(folderFor(t), "held.jsonl");
+    writeFileSync(file, '{"key":"held/leader","value":"1"}\n{"key":"held/plain","value":"2"}\n');
+    const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=held/");
+    await shown.press("Import");
+    await (await shown.page.waitForSelector("input[type=file]")).uploadFile(file);
+    await shown.find("checkbox", "Overwrite keys that exist").click();
+    await shown.confirm("Import 2 keys", "Imported 1 key. Skipped 1 key.");
+    assert.equal((await client.get("held/leader")).value, "paris");
   });
 
   test("an import adds missing keys although the existing values exceed the results of one request", async (t) => {
