@@ -201,9 +201,10 @@ export async function addDatacenter(stage: Stage): Promise<void> {
  */
 async function signalCoordinator(stage: Stage, name: string, argument: object): Promise<void> {
   const { Client, Connection } = await import("@temporalio/client");
+  const { channelArgs } = await import("../../server/temporal/connection.ts");
   const connection = await Connection.connect({
     address: `${host}:${stage.cluster.layout.temporalPort}`,
-    channelArgs: { "grpc.enable_http_proxy": 0 },
+    channelArgs,
   });
   try {
     await new Client({ connection, namespace }).workflow

@@ -10,6 +10,14 @@ import type { Secret } from "../access/secret.ts";
 const ADDRESS_DEFAULT = "127.0.0.1:7233";
 const NAMESPACE_DEFAULT = "default";
 const CALL_MS = 5_000;
+/** For every gRPC connection to Temporal. */
+export const channelArgs = {
+  // The default backoff grows to two minutes, which would delay changes that long after an outage.
+  "grpc.initial_reconnect_backoff_ms": 500,
+  "grpc.max_reconnect_backoff_ms": 2_000,
+  // The worker's native connection ignores `https_proxy`, and all others must take the same route.
+  "grpc.enable_http_proxy": 0,
+};
 /** The status codes of grpc-js, which is not a dependency of this project. */
 export const GRPC = {
   /**
@@ -60,7 +68,12 @@ export function connectionSettings({
     given.metadata,
   );
   return {
-    connection: { ...given, ...authorization, address: address ?? found ?? ADDRESS_DEFAULT },
+    connection: {
+      ...given,
+      ...authorization,
+      address: address ?? found ?? ADDRESS_DEFAULT,
+      channelArgs,
+    },
     namespace: namespace ?? loaded.namespace ?? NAMESPACE_DEFAULT,
   };
 }
@@ -139,20 +152,11 @@ function settingsOrDefaults(
       "members cannot be changed from here: correct Temporal's settings and restart this process",
     );
     return {
-      connection: { address: settings.address ?? ADDRESS_DEFAULT },
+      connection: { address: settings.address ?? ADDRESS_DEFAULT, channelArgs },
       namespace: settings.namespace ?? NAMESPACE_DEFAULT,
     };
   }
 }
-
-/**
- * gRPC's default reconnect backoff grows to two minutes, which would delay changes that long after
- * a Temporal outage.
- */
-export const RECONNECT = {
-  "grpc.initial_reconnect_backoff_ms": 500,
-  "grpc.max_reconnect_backoff_ms": 2_000,
-};
 
 type Interceptor = NonNullable<ConnectionOptions["interceptors"]>[number];
 const withDeadline: Interceptor = (call, next) =>
@@ -180,12 +184,7 @@ export type OpenClient = {
 export function openClient(settings: TemporalSettings, log: Logger): OpenClient {
   const { connection: options, namespace } = settingsOrDefaults(settings, log);
   const metadata = { ...options.metadata, "temporal-namespace": namespace };
-  const connection = PlainConnection.lazy({
-    ...options,
-    metadata,
-    channelArgs: RECONNECT,
-    interceptors: [withDeadline],
-  });
+  const connection = PlainConnection.lazy({ ...options, metadata, interceptors: [withDeadline] });
   // A worker can still serve queries for a run that has ended. Their results are stale.
   const client = new Client({
     connection,
