@@ -31,7 +31,7 @@ import { type Capacity, DEFAULT_CAPACITY } from "./rules/limits.ts";
 
 /** For the routes that carry no value. It also bounds the record of a session. */
 const BODY_BYTES_MAX = 4_096;
-/** Longer than the longest blocking query. */
+/** Longer than the longest blocking query, and than the 120 s for which Consul keeps a connection. */
 const IDLE_TIMEOUT_MS = 660_000;
 
 export type GatewayOptions = Pick<RouteDeps, "datacenter" | "node"> & {
@@ -65,6 +65,7 @@ export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
     audit: options.auditLog && { log: options.auditLog, describe: describeRequest },
     bodyLimit: BODY_BYTES_MAX,
     connectionTimeout: IDLE_TIMEOUT_MS,
+    keepAliveTimeout: IDLE_TIMEOUT_MS,
     return503OnClosing: false,
   });
   const epoxy = connectToEpoxy(options.client, ports, log);

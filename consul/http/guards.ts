@@ -118,6 +118,8 @@ export function guardRequests(
     checkScope(request.permissions, scope);
     checkDatacenter(parameters, datacenter);
     checkTenancy("namespace", parameters.get("ns") || headers["x-consul-namespace"]);
+    checkTenancy("namespace", parameters.get("namespace"));
     checkTenancy("partition", parameters.get("partition") || headers["x-consul-partition"]);
+    checkTenancy("partition", parameters.get("ap"));
   });
 }

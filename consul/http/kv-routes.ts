@@ -104,7 +104,7 @@ function getKey(
     deps,
     reply,
     queryOf(reply, { name: literal, isPrefix: false }, `${isRaw}`, read),
-    isRaw ? "text/plain" : undefined,
+    isRaw ? "text/plain; charset=utf-8" : undefined,
   );
 }
 

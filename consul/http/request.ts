@@ -39,7 +39,7 @@ export function restOf({ params }: Pick<FastifyRequest, "params">): string {
  * @throws Refusal
  */
 export function checkDatacenter(parameters: URLSearchParams, datacenter: string): void {
-  if ((parameters.get("dc") || datacenter) !== datacenter)
+  if (["dc", "datacenter"].some((name) => (parameters.get(name) || datacenter) !== datacenter))
     throw new Refusal(
       500,
       `No path to datacenter: all regions share the keys of ${quoteStart(datacenter)}, so leave dc out or set --datacenter`,

@@ -145,8 +145,6 @@ test("what is invalid or not served is refused with the reason, and nothing is w
     ["kv/k?cas=", "", 400, /cas/],
     ["kv/k?cas=0&acquire=x", "", 400, /Conflicting/],
     ["kv/k?acquire=00000000-0000-0000-0000-000000000000", "", 500, /^invalid session/],
-    ["kv/k?dc=other", "", 500, /No path to datacenter/],
-    ["kv/k?ns=team", "", 400, /namespace/],
     ["txn", "[".repeat(500_000), 400, /JSON/],
     ["txn", [set, op("delete-tree", "k")], 400, /verbs/],
     ["txn", [set, { Service: {} }], 400, /only KV/],
@@ -168,6 +166,46 @@ test("what is invalid or not served is refused with the reason, and nothing is w
     /this is a Consul gateway/,
   );
   assert.equal(await native.count({ read: "linearizable" }), 0);
+});
+
+test("no spelling of another datacenter, namespace or partition reaches the shared keys", async (t) => {
+  const { gatewayAt, native } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  await gateway.put("app/k?datacenter=dc1&namespace=default&ap=default", "shared");
+  for (const [query, status, reason] of [
+    ["dc=other", 500, /^No path to datacenter/],
+    ["datacenter=other", 500, /^No path to datacenter/],
+    ["datacenter=dc1&dc=other", 500, /^No path to datacenter/],
+    ["ns=team", 400, /no namespaces/],
+    ["namespace=team", 400, /no namespaces/],
+    ["namespace=default&ns=team", 400, /no namespaces/],
+    ["partition=team", 400, /no partitions/],
+    ["ap=team", 400, /no partitions/],
+  ])
+    for (const [method, path, body] of [
+      ["GET", "kv/app/k?"],
+      ["PUT", "kv/app/k?", "changed"],
+      ["DELETE", "kv/app/?recurse&"],
+      ["PUT", "txn?", [op("delete", "app/k")]],
+      ["PUT", "session/create?", { TTL: "10s" }],
+    ]) {
+      const response = await gateway.send(method, `/v1/${path}${query}`, body);
+      assert.equal(response.status, status, `${method} ${path}${query}`);
+      assert.match(response.text, reason);
+    }
+  assert.equal((await native.get("app/k")).value, "shared");
+});
+
+test("a raw value is declared as UTF-8, as in Consul", async (t) => {
+  const gateway = await (await consulCluster(t)).gatewayAt(1);
+  await gateway.put("k", "café");
+  const { headers, text } = await gateway.get("k?raw");
+  assert.deepEqual([headers["content-type"], text], ["text/plain; charset=utf-8", "café"]);
+});
+
+test("an idle connection stays open for longer than Consul's 120 s", async (t) => {
+  const gateway = await (await consulCluster(t)).gatewayAt(1);
+  assert.equal(gateway.app.server.keepAliveTimeout, 660_000);
 });
 
 test("CONSUL 5: a restore keeps flags and locks, and no earlier index matches", async (t) => {
