@@ -36,8 +36,9 @@ export async function request(
         };
   const response = await new Agent({ connect: { ...tls, lookup } })
     .request({ origin, path: pathname + search, ...content, ...limits })
-    .catch((error: Error) => {
-      const message = `cannot reach ${url} (${error.message}): check the address, and the server there`;
+    .catch((error: NodeJS.ErrnoException) => {
+      // If every address of a host has failed, the error has no message.
+      const message = `cannot reach ${url} (${error.message || error.code}): check the address, and the server there`;
       throw nothingHappenedAt(
         url,
         { code: "unreachable", message, status: null, details: {} },

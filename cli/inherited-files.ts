@@ -12,9 +12,11 @@ type Open = { readonly fd: number; readonly stats: Stats };
  * @returns a function that gives the `stdio` option of `spawn`
  */
 export function captureInheritedFiles(): () => ("inherit" | "ignore" | number)[] {
+  // A standard stream may have a descriptor of its own (prepare-process.ts).
+  const standard: readonly number[] = [0, 1, 2, process.stdout.fd, process.stderr.fd];
   const open = listDescriptors().flatMap((fd) => {
     const stats = statOf(fd);
-    return fd > 2 && stats !== null ? [{ fd, stats }] : [];
+    return standard.includes(fd) || stats === null ? [] : [{ fd, stats }];
   });
   const inherited = open.filter((each) => !belongsToNode(each, open));
   return () => {

@@ -10,7 +10,8 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { whyUnreadable } from "../lib/input/unreadable.ts";
 import { CommandError } from "./exit.ts";
-import { io } from "./io.ts";
+import { standardInput } from "./io.ts";
+import { inputName } from "./output.ts";
 import { type Place, resolvePlace } from "./output-file.ts";
 
 /** `read` begins at the start of the file each time. */
@@ -31,9 +32,10 @@ export async function openSource(file: string): Promise<Source> {
       read: () => createReadStream(file),
       close: async () => undefined,
     };
-  const copy = await copyOf(file, place);
+  const name = inputName(file);
+  const copy = await copyOf(name, place);
   return {
-    name: file === "-" ? "standard input" : file,
+    name,
     isPipe: true,
     read: () => copy.createReadStream({ start: 0, autoClose: false }),
     close: () => copy.close(),
@@ -44,7 +46,7 @@ export async function openSource(file: string): Promise<Source> {
  * Copies a pipe or device to a temporary file. The file is deleted while it is open, so nothing
  * remains of it.
  */
-async function copyOf(file: string, place: Exclude<Place, { kind: "file" }>): Promise<FileHandle> {
+async function copyOf(name: string, place: Exclude<Place, { kind: "file" }>): Promise<FileHandle> {
   const folder = await mkdtemp(join(tmpdir(), "epoxy-input-"));
   try {
     const copy = await open(join(folder, "copy"), "wx+", 0o600);
@@ -55,12 +57,12 @@ async function copyOf(file: string, place: Exclude<Place, { kind: "file" }>): Pr
     await rm(folder, { recursive: true, force: true });
     const { syscall } = error as NodeJS.ErrnoException;
     const where =
-      syscall === "write" ? `a copy of ${file} in ${tmpdir()} (TMPDIR names another folder)` : file;
+      syscall === "write" ? `a copy of ${name} in ${tmpdir()} (TMPDIR names another folder)` : name;
     throw new CommandError(`${where}: ${whyUnreadable(error)}`);
   }
 }
 
 function streamOf(place: Exclude<Place, { kind: "file" }>): Readable {
   if (place.kind === "stream") return createReadStream(place.path);
-  return place.fd === 0 ? io().stdin : createReadStream("", { fd: place.fd });
+  return place.fd === 0 ? standardInput() : createReadStream("", { fd: place.fd });
 }

@@ -3,6 +3,7 @@
  * the caller supplies others.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
+import { createReadStream, fstatSync } from "node:fs";
 import type { Readable, Writable } from "node:stream";
 import type { ClientOptions, Credential, FullClient } from "../epoxy-client/src/client.ts";
 
@@ -21,6 +22,17 @@ const supplied = new AsyncLocalStorage<Io>();
 
 export function io(): Io {
   return supplied.getStore() ?? process;
+}
+
+/**
+ * Use it instead of `io().stdin`. Node.js replaces a folder or a block device with an empty stream,
+ * which a command would take for its input. Here, reading a folder fails with EISDIR.
+ */
+export function standardInput(): Readable {
+  const stats = io() === process ? fstatSync(0) : null;
+  return stats?.isDirectory() || stats?.isBlockDevice()
+    ? createReadStream("", { fd: 0, autoClose: false })
+    : io().stdin;
 }
 
 /**

@@ -2,6 +2,7 @@
  * The `epoxy` command line. The code of a command is loaded only when it runs, so that a `get` does
  * not wait for a server's libraries.
  */
+import "./prepare-process.ts";
 import { whyUnreadable } from "../lib/input/unreadable.ts";
 import { exit } from "./exit.ts";
 import { note } from "./output.ts";

@@ -4,7 +4,9 @@ import { once } from "node:events";
 import { fromWire, textOf, toWire, type WireBytes } from "../epoxy-client/src/core/bytes.ts";
 import { consulValueOf, describeHeader } from "../lib/input/consul-entries.ts";
 import { inJson } from "../lib/input/json-lines.ts";
-import { type Io, io, type Output } from "./io.ts";
+import { whyUnreadable } from "../lib/input/unreadable.ts";
+import { CommandError } from "./exit.ts";
+import { type Io, io, type Output, standardInput } from "./io.ts";
 import { widthOf } from "./text-width.ts";
 
 export type Row = readonly (string | number)[];
@@ -175,10 +177,14 @@ export async function drained(): Promise<void> {
   if (stream.writableNeedDrain) await once(stream, "drain");
 }
 
+export const inputName = (file: string): string => (file === "-" ? "standard input" : file);
+
+/** @throws CommandError */
 export async function readInput(file: string): Promise<Buffer> {
   const { readFile } = await import("node:fs/promises");
-  if (file !== "-") return readFile(file);
-  const chunks: Buffer[] = [];
-  for await (const chunk of io().stdin) chunks.push(chunk as Buffer);
-  return Buffer.concat(chunks);
+  try {
+    return file === "-" ? Buffer.concat(await standardInput().toArray()) : await readFile(file);
+  } catch (error) {
+    throw new CommandError(`${inputName(file)} cannot be read: ${whyUnreadable(error)}`);
+  }
 }

@@ -4,8 +4,8 @@ import { parseJson } from "../../lib/input/json.ts";
 import { unknownName } from "../../lib/input/nearest-name.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { withClient } from "../context.ts";
-import { CommandError, UsageError } from "../exit.ts";
-import { readInput } from "../output.ts";
+import { UsageError } from "../exit.ts";
+import { inputName, readInput } from "../output.ts";
 import { printProposal } from "./print-proposal.ts";
 
 /** `kind` is allowed because requests to the API have it. */
@@ -42,11 +42,7 @@ export function parseTxn(
 
 /** @throws CommandError, UsageError */
 export async function readJson(file: string): Promise<Record<string, unknown>> {
-  const name = file === "-" ? "standard input" : file;
-  const bytes = await readInput(file).catch((error: unknown) => {
-    throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`);
-  });
-  return parseObject(name, bytes);
+  return parseObject(inputName(file), await readInput(file));
 }
 
 /** @throws UsageError */

@@ -12,22 +12,12 @@ import type { Live } from "../access/live.ts";
 export type ConnectPeer = buildConnector.connector;
 
 const CONNECT_MS = 2_000;
-/**
- * How long each address of a host name is tried before the next one. Node's own 250 ms are too
- * short for a far region.
- */
-const ADDRESS_MS = 1_000;
 
 export function createConnectPeer({ now, onChange }: Live<Tls | null>): ConnectPeer {
   const make = () => {
     const tls = now();
     const own = tls === null ? {} : secureOptions(tls);
-    const resolution = {
-      lookup: lookupOrLastKnown,
-      autoSelectFamily: true,
-      autoSelectFamilyAttemptTimeout: ADDRESS_MS,
-    };
-    return buildConnector({ timeout: CONNECT_MS, ...resolution, ...own });
+    return buildConnector({ timeout: CONNECT_MS, lookup: lookupOrLastKnown, ...own });
   };
   let connect = make();
   onChange(() => {

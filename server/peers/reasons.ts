@@ -27,6 +27,7 @@ export function explainPeerFailure(error: unknown, url = ""): string {
     case "DEPTH_ZERO_SELF_SIGNED_CERT":
       return "the CA of its certificate is not trusted here: give it in peer-tls-ca, or in NODE_EXTRA_CA_CERTS";
     default:
-      return message;
+      // If every address of a host has failed, the error has no message.
+      return message || code;
   }
 }

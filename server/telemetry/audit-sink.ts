@@ -6,7 +6,7 @@ import { closeSync, constants, fstatSync, openSync, statSync, write } from "node
 import { open } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { ATOMIC_BYTES_MAX, isPipeOrSocket, setNonBlocking } from "./pipes.ts";
+import { ATOMIC_BYTES_MAX, nonBlockingDescriptor } from "./pipes.ts";
 
 const FILE_MODE = 0o640;
 /**
@@ -29,10 +29,10 @@ export function stdoutSink(): AuditSink {
   const out = fstatSync(1);
   const err = fstatSync(2);
   const isSharedPipe = !out.isFile() && out.dev === err.dev && out.ino === err.ino;
-  const prepare = isPipeOrSocket(out) ? setNonBlocking : undefined;
+  const descriptor = nonBlockingDescriptor(1);
   return {
     batchBytesMax: isSharedPipe ? ATOMIC_BYTES_MAX : BATCH_BYTES_MAX,
-    append: (bytes) => writeAll(1, bytes, prepare),
+    append: (bytes) => writeAll(descriptor, bytes),
   };
 }
 
@@ -52,20 +52,17 @@ export function fileSink(path: string): AuditSink {
     batchBytesMax: isPipe ? ATOMIC_BYTES_MAX : BATCH_BYTES_MAX,
     async append(bytes) {
       const file = await retryWhile(lacksReader, () => open(path, FLAGS, FILE_MODE));
-      await writeAll(file.fd, bytes).finally(() => file.close());
+      await writeAll(() => file.fd, bytes).finally(() => file.close());
     },
   };
 }
 
 const writeSome = promisify(write);
 
-async function writeAll(fd: number, bytes: Buffer, prepare?: (fd: number) => void): Promise<void> {
+async function writeAll(descriptor: () => number, bytes: Buffer): Promise<void> {
   const isFull = (error: unknown): boolean => codeOf(error) === "EAGAIN";
   let at = 0;
-  const attempt = () => {
-    prepare?.(fd);
-    return writeSome(fd, bytes, at);
-  };
+  const attempt = () => writeSome(descriptor(), bytes, at);
   while (at < bytes.length) at += (await retryWhile(isFull, attempt)).bytesWritten;
 }
 

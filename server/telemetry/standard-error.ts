@@ -5,7 +5,7 @@
  */
 import { fstatSync, write, writeSync } from "node:fs";
 import type { DestinationStream } from "pino";
-import { ATOMIC_BYTES_MAX, isPipeOrSocket, setNonBlocking } from "./pipes.ts";
+import { ATOMIC_BYTES_MAX, isPipeOrSocket, nonBlockingDescriptor } from "./pipes.ts";
 
 const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024;
 const FILE_CHUNK_BYTES_MAX = 16 * 1024;
@@ -23,6 +23,7 @@ export function standardError(): DestinationStream {
 
 function open(): DestinationStream {
   const isPipe = isPipeOrSocket(fstatSync(2));
+  const descriptor = nonBlockingDescriptor(2);
   const chunkBytesMax = isPipe ? ATOMIC_BYTES_MAX : FILE_CHUNK_BYTES_MAX;
   const chunks: Buffer[] = [];
   let unwrittenBytes = 0;
@@ -36,10 +37,10 @@ function open(): DestinationStream {
   /** Writes until the pipe is full. @returns whether the queue has shrunk */
   function writeNow(): boolean {
     const before = unwrittenBytes;
-    if (isPipe) setNonBlocking(2);
+    const fd = descriptor();
     for (let chunk = chunks.shift(); chunk !== undefined; chunk = chunks.shift()) {
       try {
-        settle(chunk, writeSync(2, chunk));
+        settle(chunk, writeSync(fd, chunk));
       } catch (error) {
         const isFull = (error as NodeJS.ErrnoException).code === "EAGAIN";
         settle(chunk, isFull ? 0 : chunk.length);
