@@ -161,9 +161,9 @@ func TestReserveFailsIfOwnKeyCannotBeRead(t *testing.T) {
 }
 
 func TestReserveFollowsAChangeAfterItsWrite(t *testing.T) {
+	ctx, direct, prefix := setUp(t)
 	for _, isConfirmed := range []bool{true, false} {
-		ctx, direct, key := setUp(t)
-		key = fmt.Sprint(key, isConfirmed)
+		key := fmt.Sprint(prefix, isConfirmed)
 		lease := must(direct.Grant(ctx, time.Hour))
 		must(direct.Reserve(ctx, key, "paris", WithLease(lease)))
 		p := newProxy(t)
