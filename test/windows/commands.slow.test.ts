@@ -8,6 +8,7 @@ import { planImport } from "../../cli/import/plan.ts";
 import { withIo } from "../../cli/io.ts";
 import { run } from "../../cli/run.ts";
 import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts";
+import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
 import { writeEntries } from "../../lib/input/import-writes.ts";
 import { TOLD } from "./interleave.ts";
 import { testWindows } from "./keys.ts";
@@ -64,6 +65,7 @@ for (const ifAbsent of [true, false])
         [["a", "b"].map((name) => ({ key: `${prefix}from/${name}`, value: "2" }))],
         {
           ifAbsent,
+          mayBeHeld,
           commandsMax: 1,
           requestsMax: 1,
           toShortWire: (text) => text,
@@ -87,8 +89,9 @@ testWindows("an import with --prune", {
       overwrite: true,
       prune: true,
     });
-    return applyPlan(client, plan).catch((error) =>
-      error.exitCode === exit.conditionNotMet ? TOLD : Promise.reject(error),
+    return applyPlan(client, plan).then(
+      () => "done",
+      (error) => (error.exitCode === exit.conditionNotMet ? TOLD : Promise.reject(error)),
     );
   },
 });

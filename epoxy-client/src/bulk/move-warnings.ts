@@ -31,8 +31,6 @@ export function warningsOf(
     : [];
 }
 
-export { splitsName } from "./split-name.ts";
-
 /** A prefix is only text, which users of `cp` do not expect. Null if both names agree. */
 export function slashWarning({ from, to, isPrefix }: Move): string | null {
   if (isFolder(from) === isFolder(to)) return null;
