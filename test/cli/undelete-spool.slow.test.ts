@@ -98,7 +98,7 @@ test("kept values are restored only in their cluster and within --since, and the
   replica.header = (to) => ({ ...header(to), clusterId: "0".repeat(32) });
   assert.equal((await run()).stdout, "0 keys restored\n");
   replica.header = header;
-  const { stdout, stderr } = await run("docs/ --prefix --since 2999-01-01");
+  const { stdout, stderr } = await run("docs/ --prefix --since 0s");
   assert.equal(stdout, "0 keys restored\n");
   const [, since] = /has 588 more keys.* with (--since \S+),/.exec(stderr);
   assert.equal((await run(`docs/ --prefix ${since}`)).code, 0);

@@ -14,8 +14,6 @@ const tokens = [
   { scope: "read", token: new Secret("reader"), prefix: "app/" },
 ];
 const TIME = /\d{4}-[\d-]+T[\d:.]+Z/g;
-const FUTURE =
-  "--since is TIME, which is in the future. A time without a zone is local: add Z for UTC, or give a duration such as 15m.\n";
 const REACH = "This datacenter's change stream reaches back to TIME.\n";
 
 async function served(t) {
@@ -46,7 +44,7 @@ test("list --deleted shows each key's time, state and value, the newest first, a
     REACH,
   ]);
   assert.deepEqual(await run("list app/ --deleted --count-only"), [0, "3\n", ""]);
-  assert.deepEqual(await run("list app/ --deleted --since 2999-01-01"), [0, "", FUTURE + REACH]);
+  assert.deepEqual(await run("list app/ --deleted --since 0s"), [0, "", REACH]);
   const { deleted, reachMs } = JSON.parse((await run("list app/ --deleted --json"))[1]);
   assert.deepEqual(deleted[0], {
     key: "app/b",
@@ -65,11 +63,7 @@ test("undelete restores a key or a prefix, and names what it did not restore", a
     (await run("undelete app/a")).join(),
     /^3,,epoxy: "app\/a" is not restored: it exists/,
   );
-  assert.deepEqual(await run("undelete app/ --prefix --since 2999-01-01T00:00Z"), [
-    0,
-    "0 keys restored\n",
-    FUTURE + REACH,
-  ]);
+  assert.deepEqual(await run("undelete app/ --prefix --since 0s"), [0, "0 keys restored\n", REACH]);
   assert.deepEqual(await run("undelete app/ --prefix --since 1h"), [
     3,
     "1 key restored\n",
@@ -134,6 +128,7 @@ test("options that do not go together are refused", async () => {
     "list --deleted --delimiter /",
     "undelete  --prefix --since 1h",
     "undelete a --since 5",
+    "undelete a/ --prefix --since 2999-01-01",
   ])
     assert.equal((await runCli([...line.split(" "), "--api", "http://127.0.0.1:1"])).code, 2, line);
 });

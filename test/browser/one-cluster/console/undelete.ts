@@ -51,9 +51,7 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
     await setSince("2999-01-01 12:00 UTC");
     await shown.sees("Since 2999-01-01 08:30:00 -03:30");
     await shown.checkLooks("keys-undelete");
-    await shown.confirm("Undelete", "Restored 0 keys.");
-    await shown.sees("The time is in the future", "main .notice.warning");
-    await shown.press("Undelete prefix");
+    await shown.confirm("Undelete", "The time is in the future");
     await setSince("1h30m");
     await shown.confirm("Undelete", "Restored 150 keys. Not restored: 1 key.");
     await shown.sees("Found 1 deleted key.");
@@ -116,7 +114,7 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
     const allow = async (button: string, keysBefore: number, result: string) => {
       await shown.confirm(button, "so it also selects split/10/");
       assert.equal(await client.count({ prefix: "split/", read: "linearizable" }), keysBefore);
-      await shown.press("Include all such folders", "checkbox");
+      await shown.find("checkbox", "Include all such folders").click();
       await shown.confirm(button, result);
     };
     await shown.press("Delete prefix");
