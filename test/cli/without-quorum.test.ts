@@ -19,7 +19,7 @@ test("without a quorum", async (t) => {
     await t.test(`${command} reports it`, async () => {
       const { stdout, stderr } = await epoxy(command);
       assert.match(stdout, /dc-3/);
-      assert.match(stdout + stderr, /quorum/);
+      assert.match(stdout + stderr, /only 1 of 3 voters can be reached/);
     });
 
   await t.test("doctor checks the token by a read that does not wait for one", () => {

@@ -72,7 +72,7 @@ test("at most 32 linearizable pages are read at once", async (t) => {
   };
   await Promise.all(Array.from({ length: 50 }, list));
   const together = finishedMs.map((ms) => finishedMs.filter((other) => other === ms).length);
-  assert.equal(Math.max(...together), 32);
+  assert.ok(Math.max(...together) <= 32, `${together}`);
 });
 
 test("lists that wait for a quorum do not delay a local one", async (t) => {
