@@ -86,7 +86,7 @@ export function clientCalls(scene: Scene, { connect }: Clients, home: number): C
     "reserve of a taken key": call((key) => client.reserve(key, "me"), put),
     "reserve of your own key": call(
       (key) => client.reserve(key, "me"),
-      async (key) => client.reserve(key, "me", { lease: await lease() }),
+      (key) => client.reserve(key, "me"),
     ),
     "reserve of your own key with idempotencyKey": call(
       (key) => client.reserve(key, "v", { idempotencyKey: key }),
