@@ -24,11 +24,18 @@ groups:
             "datacenter", "$1", "peer_name", "(.*)"
           )))
       - alert: EpoxyDown
-        expr: (up{job="epoxy"} == 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+        # With service discovery, a pod that is gone has no `up`. So this also fires for an hour once a datacenter has no server among
+        # the targets. It compares datacenters and not instances, because a pod may return under another address.
+        expr: >-
+          (up{job="epoxy"} == 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+          or group by (job, cluster, datacenter) (
+            last_over_time(instance:epoxy_names{datacenter!=""}[1h]) and on (job, instance) (last_over_time(up{job="epoxy"}[1h]) unless on (job, instance) up)
+            unless on (job, cluster, datacenter) (instance:epoxy_names and on (job, instance) up unless on (job, instance) epoxy_temporal_reachable)
+          )
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not responded for a minute"
+          summary: '{{ or $labels.instance "the server" }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not responded for a minute'
       - alert: EpoxyNotReady
         # A healthy learner is ready for reads. Without a quorum, EpoxyNoQuorum fires instead.
         expr: (epoxy_ready == 0 unless on (instance) epoxy_ready_for_reads == 1 unless on (instance) epoxy_temporal_reachable unless on (instance) (epoxy_quorum == 0 and epoxy_epoch > 0 and epoxy_store_writable == 1)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
