@@ -156,17 +156,19 @@ test("list --count-only stops at --limit", async (t) => {
 });
 
 test("del --prefix says how many keys it has deleted, even if it fails midway", async (t) => {
-  const stub = await startStub(({ url }) =>
-    url.includes("cursor")
+  const entries = [entry("old/1"), entry("old/2")];
+  const stub = await startStub(({ method, url }) => {
+    if (method === "POST") return { status: 200, body: { results: [{ ok: true }, { ok: true }] } };
+    return url.includes("cursor")
       ? { status: 400, body: { error: { code: "badRequest", message: "no" } } }
-      : { status: 200, body: { deleted: 512, cursor: url.includes("old") ? null : "aa" } },
-  );
+      : { status: 200, body: { entries, cursor: url.includes("old") ? null : "aa" } };
+  });
   t.after(() => stub.close());
   const del = (...args: string[]) => runCli(["del", "--prefix", "--api", stub.url, ...args]);
-  assert.equal((await del("old/")).stdout, "ok, 512 keys deleted\n");
-  assert.equal((await del("old/", "--json")).stdout, '{"deleted":512}\n');
+  assert.equal((await del("old/")).stdout, "ok, 2 keys deleted\n");
+  assert.equal((await del("old/", "--json")).stdout, '{"deleted":2}\n');
   const broken = await del("new/");
-  assert.deepEqual([broken.code, /512 keys were deleted before/.test(broken.stderr)], [1, true]);
+  assert.deepEqual([broken.code, /2 keys were deleted before/.test(broken.stderr)], [1, true]);
   const requests = stub.seen.length;
   for (const args of [[""], ["a", "--if-version", "1"]]) assert.equal((await del(...args)).code, 2);
   assert.equal(stub.seen.length, requests);

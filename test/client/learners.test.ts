@@ -206,7 +206,7 @@ test("a client with only voters sends nothing but its calls", async (t) => {
   await client.put("k", "v");
   await sleep(70_000);
   await client.getReservation("k");
-  assert.deepEqual(log, ["one /v1/kv/k", "one /v1/kv/k?read=optimistic"]);
+  assert.deepEqual(log, ["one /v1/proposals", "one /v1/kv/k?read=optimistic"]);
 });
 
 test("CLIENT 17: keepAlive finds the voter before the first write, and ends with the client", async (t) => {

@@ -134,7 +134,7 @@ test("a write that another cluster acknowledged has an unknown outcome", async (
   }));
   t.after(() => stub.close());
   const client = clientOf(t, [stub.url, await freeUrl()], 500);
-  await client.get("k");
+  await client.put("k", "v");
   id = "theirs";
   await assert.rejects(
     client.put("k", "v"),

@@ -102,9 +102,7 @@ test("a proxy's timeout leaves the outcome unknown, and the server's own 408 doe
     proxy499: { status: 499, body: "" },
     own: { status: 408, body: { error: { code: "requestTimeout", message: "late" } } },
   };
-  const stub = await startStub(
-    ({ url }) => replies[url.replace("/v1/kv/", "") as keyof typeof replies],
-  );
+  const stub = await startStub(({ body }) => replies[JSON.parse(body).commands[0].key]);
   const client = steadyClient({ endpoints: [stub.url], maxAttempts: 1 });
   t.after(() => Promise.all([client.close(), stub.close()]));
   await assert.rejects(client.put("proxy408", "v"), { name: "OutcomeUnknown" });

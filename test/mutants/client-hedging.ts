@@ -43,7 +43,7 @@ export const clientHedging: readonly Mutant[] = [
   inClient(
     "a call forgets the unknown outcome of its hedge",
     "transport/transport",
-    "unknown ??= hedgeError",
+    "unknown ??= unknownOutcomeOf(transport, what, hedgeError)",
     "void 0",
     "does not end",
   ),
