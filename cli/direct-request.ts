@@ -6,6 +6,7 @@ import { type Failure, NothingHappened } from "../epoxy-client/src/core/errors.t
 import { parseFailure } from "../epoxy-client/src/transport/outcome.ts";
 import { lookup } from "../lib/dns/lookup.ts";
 import type { ClientTls } from "./client-credentials.ts";
+import { messageOf } from "./exit.ts";
 
 /** The server sends data more often than this. */
 const IDLE_TIMEOUT_MS = 60_000;
@@ -36,9 +37,8 @@ export async function request(
         };
   const response = await new Agent({ connect: { ...tls, lookup } })
     .request({ origin, path: pathname + search, ...content, ...limits })
-    .catch((error: NodeJS.ErrnoException) => {
-      // If every address of a host has failed, the error has no message.
-      const message = `cannot reach ${url} (${error.message || error.code}): check the address, and the server there`;
+    .catch((error: Error) => {
+      const message = `cannot reach ${url} (${messageOf(error)}): check the address, and the server there`;
       throw nothingHappenedAt(
         url,
         { code: "unreachable", message, status: null, details: {} },

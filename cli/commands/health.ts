@@ -58,11 +58,7 @@ function probeAll(options: Options, command: Command): Promise<Probe[]> {
     try {
       return { url, ...verdictOf(await get(`${url}${path}`, timeoutMs, tls), options) };
     } catch (error) {
-      return {
-        url,
-        ok: false,
-        text: `no response: ${messageOf(error) || (error as NodeJS.ErrnoException).code}`,
-      };
+      return { url, ok: false, text: `no response: ${messageOf(error)}` };
     }
   });
   return Promise.all(probes);
