@@ -50,7 +50,8 @@ func (l *Lease) Done() <-chan struct{} { return l.ctx.Done() }
 // [ErrReleased] or [ErrClosed]. It reads the clocks, so after a pause it is ahead of Done.
 func (l *Lease) Err() error {
 	if l.untilLoss() <= 0 {
-		l.end(fmt.Errorf("%w: it was not renewed within its TTL of %v", ErrLost, l.ttl))
+		const causes = "renewals failed, the process was paused, or the system clock jumped forward"
+		l.end(fmt.Errorf("%w: it was not renewed within its TTL of %v (%s)", ErrLost, l.ttl, causes))
 	}
 	return context.Cause(l.ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -59,6 +60,7 @@ func TestLeaseLoss(t *testing.T) {
 	suspended := must(c.Grant(ctx, time.Hour))
 	age(suspended, 53*time.Minute)
 	equal(t, errors.Is(suspended.Err(), ErrLost), true)
+	equal(t, strings.Contains(suspended.Err().Error(), "the system clock jumped forward"), true)
 	age(suspended, -53*time.Minute) // a late renewal
 	equal(t, errors.Is(suspended.Err(), ErrLost), true)
 
