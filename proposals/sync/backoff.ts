@@ -18,8 +18,8 @@ import { createStarvationCheck } from "./starvation.ts";
 export type Backoff = {
   /** Starts a backoff if this server starves. Must be called several times a second. */
   tick(): void;
-  /** Whether it backs off for another reason than a catch-up, in which a backoff is expected. */
-  isOverloaded(): boolean;
+  /** Why it backs off. Null if it does not. */
+  cause(): Cause | null;
   /** Resolves when the current backoff ends. Null if there is none. */
   current(): Promise<void> | null;
   /** Whether a peer must send this request to another server. */
@@ -55,7 +55,8 @@ const BACKLOG_IDLE_FACTOR = 6;
  */
 const ROUND_TRIPS_PER_ADVANCE = 10;
 
-type Cause = "load" | "catchUp";
+/** A standby has no work that could conflict, so only a slow store starves it. */
+type Cause = "conflicts" | "slowStore" | "catchUp";
 
 /** How often each recent vote was refused, by its kind and instance. */
 type Refusals = Map<string, { count: number; readonly firstMs: number }>;
@@ -91,6 +92,7 @@ const ENDS = {
 export function createBackoff(
   ctx: Context,
   heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed" | "beat" | "refresh">,
+  sharesWork: () => boolean,
 ): Backoff {
   const { store, limits } = ctx;
   let state = serving(ctx, -Infinity);
@@ -124,6 +126,8 @@ export function createBackoff(
     ctx.meter.count("epoxy_contention_backoffs_total");
     if (cause === "catchUp")
       ctx.log.info({}, "this server backs off, because another server is catching up");
+    else if (cause === "slowStore")
+      ctx.log.warn({}, "this standby backs off, because the store is too slow: check the store");
     else
       ctx.log.warn(
         {},
@@ -145,12 +149,13 @@ export function createBackoff(
       if (state.kind !== "serving") return;
       const isCatchingUp = ctx.readiness.knownBacklog() > 0;
       if (isCatchingUp) void hastenHeartbeat();
-      const cause = isCatchingUp && shouldYieldCatchUp(state.cooldownUntilMs) ? "catchUp" : "load";
-      if (cause === "load" && !(mayBackOff() && state.isStarving())) return;
+      const yields = isCatchingUp && shouldYieldCatchUp(state.cooldownUntilMs);
+      if (!yields && !(mayBackOff() && state.isStarving())) return;
+      const cause = yields ? "catchUp" : sharesWork() ? "conflicts" : "slowStore";
       const refusals: Refusals = new Map();
       state = { kind: "backingOff", cause, ended: backOff(refusals, cause), refusals };
     },
-    isOverloaded: () => state.kind !== "serving" && state.cause === "load",
+    cause: () => (state.kind === "serving" ? null : state.cause),
     current: () => (state.kind === "serving" ? null : state.ended),
     refuses(request) {
       if (state.kind !== "backingOff" || !CONTENDED.has(request.kind)) return false;
@@ -214,7 +219,7 @@ async function awaitEnd(
     if (cause === "catchUp" && ctx.readiness.knownBacklog() === 0) remainder ??= highestKnown(ctx);
     // The minimum duration and the lower threshold for a slow read keep a server from flapping
     // under a lasting load. A catch-up does not come back, so it needs neither (LATENCY 77d).
-    const slowReadMs = cause === "load" ? limits.backoffSlowReadMs : limits.starvedReadMs;
+    const slowReadMs = cause === "catchUp" ? limits.starvedReadMs : limits.backoffSlowReadMs;
     const isCaughtUp = remainder !== null && frontierWithin(remainder, progress.executed);
     const isHealthy = nowMs - readMs < slowReadMs && !hasBacklog;
     if (isHealthy && (isCaughtUp || nowMs - startMs >= limits.backoffMsMin)) return "recovered";

@@ -23,16 +23,16 @@ async function withSlowVoter(t, limits = {}) {
   const cluster = await createMemoryCluster({ datacenters: 3, limits });
   t.after(() => cluster.stop());
   await cluster.process(3).stop();
-  await cluster.start(3, { meter, store: () => slowStore(cluster, slow) });
+  await cluster.start(3, { name: "server 1", meter, store: () => slowStore(cluster, slow) });
   await cluster.form(3);
   cluster.intercept(() => 60);
   return { cluster, slow };
 }
 
 /** As in PostgreSQL, batches commit one at a time, and reads do not wait for them. */
-function slowStore({ limits, formats, datacenter }, slow) {
+function slowStore({ limits, formats, datacenter }, slow, processId = "slow") {
   const { disk } = datacenter(3);
-  const backend = memoryBackend(disk, { processId: "slow" });
+  const backend = memoryBackend(disk, { processId });
   const commit = async (batch) => {
     await virtualClock.sleep(1 + slow.costMs(batch.transactions.flatMap(({ puts }) => puts)));
     return backend.commit(batch);
@@ -114,6 +114,21 @@ test("79c: a slow voter sends its clients elsewhere, and catches up when the loa
   assert.deepEqual([advisoriesAt(cluster, 3), cluster.replica(3).report().problems], [[], []]);
   const digest = (at: number) => cluster.process(at).store.digest();
   assert.deepEqual(await digest(3), await digest(1));
+});
+
+test("79c: a standby that backs off blames the slow store, not the other server", async (t) => {
+  const { cluster, slow } = await withSlowVoter(t);
+  const store = () => slowStore(cluster, slow, "standby");
+  const { replica } = await cluster.start(3, { name: "server 2", hasPeerPort: false, store });
+  await virtualClock.sleep(2 * cluster.limits.idleAfterMs);
+  slow.costMs = (puts) => 200 + keysPerSecond(100)(puts);
+  for (let second = 0; second < 40 && !replica.isBackingOff(); second++)
+    await write(cluster, [1, 2], 1);
+  assert.ok(replica.isBackingOff());
+  assert.deepEqual(
+    advisoriesOf({}, replica.report()).map(({ code }) => code),
+    ["storeTooSlow"],
+  );
 });
 
 test("79: a stall that is shorter than a peer's timeout makes a voter ignore nothing", async (t) => {
