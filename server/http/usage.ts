@@ -58,8 +58,9 @@ export function createUsage(deps: AppDeps): Usage {
         return result;
       } catch (error) {
         // A write that is in the log, or may still get there, keeps its whole reservation.
-        if (error instanceof EpoxyError && PROPOSED.has(error.code)) count(permissions, ownBytes);
-        else settle?.(0);
+        const isProposed = error instanceof EpoxyError && PROPOSED.has(error.code);
+        if (isProposed) count(permissions, ownBytes);
+        settle?.(isProposed ? "unknown" : 0);
         throw error;
       }
     },

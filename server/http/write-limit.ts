@@ -4,6 +4,7 @@
  */
 import type { ProposeInput } from "../../proposals/api.ts";
 import { fingerprintOf } from "../../proposals/idempotency/fingerprint.ts";
+import { within } from "../../proposals/timers.ts";
 import { countCommandKeys } from "../../proposals/write/batch.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { RESULT_BYTES } from "../../protocol/results.ts";
@@ -25,8 +26,16 @@ export type Write = Pick<ProposeInput, "commands" | "idempotencyKey" | "timeoutM
   /** Asked before a refusal: whether the route lets this write pass nevertheless. */
   readonly isFree?: () => Promise<boolean>;
 };
-/** Replaces the estimate with the bytes that were really written. */
-type Settle = (bytes: number) => void;
+/** Replaces the estimate with the bytes that were really written, or keeps it if they are unknown. */
+type Settle = (bytes: number | "unknown") => void;
+
+type Bucket = {
+  fullAtMs: number;
+  /** The estimated results of the writes in flight, which are mostly refunded. */
+  estimatedBytes: number;
+  /** Called once, when the next write in flight is settled. */
+  readonly waiting: Set<() => void>;
+};
 
 /**
  * @returns a function that reserves `ownBytes` and the estimated results. It resolves with null for
@@ -34,27 +43,29 @@ type Settle = (bytes: number) => void;
  */
 export function createWriteLimit(deps: Deps) {
   const { replica, store, clock } = deps;
-  /** When each bucket will be full again. A reload replaces the entries, and so fills them. */
-  const fullAtMs = new WeakMap<Entry, number>();
+  /** A reload replaces the entries, and so fills their buckets. */
+  const buckets = new WeakMap<Entry, Bucket>();
   return async (entry: Entry, write: Write, ownBytes: number): Promise<Settle | null> => {
     const { commands, idempotencyKey, timeoutMs, isFree } = write;
     const rate = entry.writeBytesPerSecond as number;
     // A refused client waits a whole second, in which the bucket must not overflow.
     const capacity = Math.max(BURST_BYTES, rate);
-    const used = () =>
-      Math.max(0, (((fullAtMs.get(entry) ?? 0) - clock.monotonicMs()) * rate) / 1_000);
-    const spend = (bytes: number) =>
-      fullAtMs.set(
-        entry,
-        clock.monotonicMs() + (1_000 * Math.min(capacity, used() + bytes)) / rate,
-      );
+    const bucket = buckets.get(entry) ?? { fullAtMs: 0, estimatedBytes: 0, waiting: new Set() };
+    buckets.set(entry, bucket);
+    const used = (): number =>
+      Math.max(0, ((bucket.fullAtMs - clock.monotonicMs()) * rate) / 1_000);
+    const spend = (bytes: number): void => {
+      bucket.fullAtMs = clock.monotonicMs() + (1_000 * Math.min(capacity, used() + bytes)) / rate;
+    };
+    const deadlineMs = clock.monotonicMs() + timeoutMs / 2;
 
     const isDelete = onlyDeletes(commands);
     const estimate = () => estimateResults(deps, write, isDelete);
     const resultBytes = await estimate();
     if (isDelete && resultBytes <= FREE_BYTES) return null;
     const cost = ownBytes + resultBytes + RESULT_BYTES * countCommandKeys(commands);
-    if (used() + cost > capacity) {
+    const missing = (): number => used() + cost - capacity;
+    if (missing() > 0) {
       // A learner or a cut-off voter must give its own refusal, so that the client moves.
       replica.assertPermits("propose");
       // This replica may lack the first attempt, or the version that a delete expects.
@@ -69,15 +80,28 @@ export function createWriteLimit(deps: Deps) {
         (ownBytes <= FREE_BYTES || record.fingerprint === fingerprintOf(commands));
       if (isRetry || (await isFree?.())) return null;
     }
-    const missing = used() + cost - capacity;
-    if (missing > 0)
+    // A write that lacks only what the others have reserved waits for their refunds.
+    while (missing() > 0 && missing() <= bucket.estimatedBytes && clock.monotonicMs() < deadlineMs)
+      await within(
+        clock,
+        deadlineMs - clock.monotonicMs(),
+        new Promise<void>((resolve) => bucket.waiting.add(resolve)),
+      );
+    const retryAfterSeconds = Math.max(1, Math.ceil((missing() - bucket.estimatedBytes) / rate));
+    if (missing() > 0)
       throw new EpoxyError(
         "overloaded",
         `this token may write ${rate} bytes a second at this server, and the request needs up to ${cost} with its results; nothing was proposed. Write less, or raise the token's attribute writeBytesPerSecond`,
-        { reason: "writeLimit", retryAfterSeconds: Math.ceil(missing / rate) },
+        { reason: "writeLimit", retryAfterSeconds },
       );
     spend(cost);
-    return (bytes) => void spend(bytes - cost);
+    bucket.estimatedBytes += resultBytes;
+    return (bytes) => {
+      bucket.estimatedBytes -= resultBytes;
+      if (bytes !== "unknown") spend(bytes - cost);
+      for (const wake of bucket.waiting) wake();
+      bucket.waiting.clear();
+    };
   };
 }
 

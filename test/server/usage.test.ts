@@ -281,6 +281,41 @@ test("results are reserved before they exist, and a refusal leaves no debt", asy
   assert.ok((await client.elect("leader", "a")).isValid());
 });
 
+/** A transaction of a few bytes, whose check could return the large value. */
+const guardedWrite = (key) => ({
+  kind: "txn",
+  checks: [{ key: "large", expectVersion: 1 }],
+  commands: [{ kind: "set", key, value: "1" }],
+});
+
+test("concurrent small writes that check a large value all pass", async (t) => {
+  const { cluster, send } = await limited(t);
+  cluster.intercept(() => 70);
+  const responses = await Promise.all(
+    Array.from({ length: 40 }, (_, i) =>
+      send("POST", "/v1/proposals", { commands: [guardedWrite(`order/${i}`)] }),
+    ),
+  );
+  assert.deepEqual(
+    responses.map(({ statusCode }) => statusCode),
+    Array(40).fill(200),
+  );
+});
+
+test("Retry-After leaves out what the writes in flight have only reserved", async (t) => {
+  const { cluster, send } = await limited(t);
+  cluster.intercept(() => 700);
+  const inFlight = Array.from({ length: 8 }, (_, i) =>
+    send("POST", "/v1/proposals", { commands: [guardedWrite(`order/${i}`)] }),
+  );
+  await virtualClock.sleep(10);
+  const hasty = { "epoxy-timeout-ms": "200" };
+  const refused = await send("PUT", "/v1/kv/other", text(1_000_000), hasty);
+  assertLimited(refused);
+  assert.equal(refused.headers["retry-after"], "1");
+  await Promise.all(inFlight);
+});
+
 test("the largest request fits, and what a write does not use is refunded", async (t) => {
   const { send } = await limited(t);
   const check = {
