@@ -42,13 +42,17 @@ export function printed(): "nothing" | "lines" | "partOfLine" {
   return last === undefined ? "nothing" : last === "\n" ? "lines" : "partOfLine";
 }
 
-/** Escapes control characters, except those of plain text: tabs and line ends. */
+/**
+ * Escapes control characters, except those of plain text: tabs and line ends. Direction marks count
+ * too, since they can make one key look like another.
+ */
 export function escapeControls(text: string): string {
-  return text.replace(/\r(?!\n)|[^\P{Cc}\t\r\n]/gu, escaped);
+  return text.replace(/\r(?!\n)|[^\P{Cc}\t\r\n]|\p{Bidi_Control}/gu, escaped);
 }
 
 function escaped(char: string): string {
-  return `\\x${char.charCodeAt(0).toString(16).padStart(2, "0")}`;
+  const hex = char.charCodeAt(0).toString(16);
+  return hex.length <= 2 ? `\\x${hex.padStart(2, "0")}` : `\\u${hex.padStart(4, "0")}`;
 }
 
 export function line(text: string): void {

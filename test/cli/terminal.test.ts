@@ -140,6 +140,11 @@ test("truncates a long value only on a terminal, and escapes its control charact
   assert.equal(showShort("x\ndelete\tk", false), "x\\x0adelete\\x09k");
 });
 
+test("direction marks are escaped on a terminal, so that a key cannot pose as another", () => {
+  assert.equal(escapeControls("gnp.\u202eexe \u2066a\u200f"), "gnp.\\u202eexe \\u2066a\\u200f");
+  assert.equal(table(["key"], [["a\u202eb"]], true), "KEY\na\\u202eb");
+});
+
 test("control characters in untrusted text are escaped: in a table, in JSON and in quotes", () => {
   assert.equal(
     escapeControls("a\tb\r\n\x1b[31m\x9b2J\rc\x7f é"),
