@@ -194,9 +194,8 @@ function onPreAccept(
     return same ? replyOnly({ kind: "preAcceptOk", id, deps: record.deps }) : nack(record);
   }
   if (state.link === null || !state.link.voters.includes(ownerOf(id))) return nack(record);
-  // Every conflict known here counts, even a later slot of the owner's own column. Several
-  // processes reserve slots in blocks, so the order of the slots is not the order of submission. An
-  // id too many in the deps does no harm (PROPOSAL 14).
+  // Every conflict known here counts, even a later slot of the owner's own column. An id too
+  // many in the deps does no harm (PROPOSAL 14).
   const { settled } = state.link;
   const { conflicts, writes } = register(
     view,

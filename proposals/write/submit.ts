@@ -19,7 +19,7 @@ import { type Contention, conflictsWith, groupByConflicts } from "./contention.t
 import type { Submitted } from "./lead.ts";
 import type { Predecessors } from "./predecessors.ts";
 import { nothingProposed } from "./refusals.ts";
-import type { Slots, UsableSlot } from "./slots.ts";
+import { nextSlot } from "./slots.ts";
 import { priorityOfRequests } from "./space-priority.ts";
 
 /** The state of one client request, shared between `propose` and the batch that submits it. */
@@ -63,7 +63,6 @@ export type SubmittedBatch = (
 };
 
 type Owner = {
-  readonly slots: Slots;
   readonly contention: Contention;
   readonly backpressure: Backpressure;
   readonly predecessors: Predecessors;
@@ -80,9 +79,6 @@ export async function submitBatch(
   requests: readonly ClientRequest[],
   contended: "separate" | "keep",
 ): Promise<SubmittedBatch> {
-  // Keep a held slot across attempts, because the other replicas must recover each unused slot as a
-  // Nop.
-  let held: UsableSlot | null = null;
   for (;;) {
     const left =
       Math.max(...requests.map(({ client, deadlineMs }) => (client.isDone ? 0 : deadlineMs))) -
@@ -90,7 +86,7 @@ export async function submitBatch(
     if (left <= 0 || ctx.stop.signal.aborted)
       throw nothingProposed(ctx, { heldBy: requests[0]?.client.heldBy ?? null });
     const status = refusingStatus(ctx, "beginInstance");
-    if (held === null && status === "frozen") {
+    if (status === "frozen") {
       if (hasStatus(ctx, "noQuorum")) throw refusalError(ctx, "noQuorum", "beginInstance");
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       // Another process of this replica may have activated the next epoch, which the next sync
@@ -104,11 +100,9 @@ export async function submitBatch(
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       continue;
     }
-    held ??= owner.slots.nextHeld();
-    const reply = await submitOnce(ctx, owner, held, requests, contended);
+    const reply = await submitOnce(ctx, owner, requests, contended);
     switch (reply.kind) {
       case "submitted": {
-        owner.slots.markUsed(reply.slot);
         owner.backpressure.submitted(reply.deps);
         const { id, epoch } = reply.slot;
         const { payload, deps, predecessors } = reply;
@@ -120,16 +114,10 @@ export async function submitBatch(
         };
       }
       case "heldBack":
-        if (held !== null) owner.slots.putBack(held);
         return { own: null, heldBy: reply.heldBy, requests: reply.chosen, others: reply.others };
-      case "slotTaken":
-        held = null;
-        owner.slots.discardHeld();
-        break;
       case "otherEpoch":
         // Another process has activated an epoch that this process does not know yet. It must know
         // the voters to lead an instance there.
-        held = null;
         await loadIdentity(ctx);
         break;
       case "tooManyConflicts":
@@ -140,6 +128,7 @@ export async function submitBatch(
             reason: "busyKeys",
           },
         );
+      case "slotTaken":
       case "noClients":
         break;
       case "staleEpoch":
@@ -162,7 +151,6 @@ type Sorted = {
 async function submitOnce(
   ctx: Context,
   owner: Owner,
-  held: UsableSlot | null,
   requests: readonly ClientRequest[],
   contended: "separate" | "keep",
 ) {
@@ -182,13 +170,9 @@ async function submitOnce(
       setInstance([]);
       const present = requests.filter(({ client }) => !client.isDone);
       if (present.length === 0) return { kind: "noClients" } as const;
-      // A slot is used in the epoch it was taken in, or never.
       const { epoch } = tx.get("replica", "") ?? {};
-      if (held !== null && held.epoch !== epoch) return { kind: "slotTaken" } as const;
       if (ctx.identity.replica?.epoch !== epoch) return { kind: "otherEpoch" } as const;
-      // The groups that a batch leaves out are submitted at once, so each would take a block of its
-      // own (PROPOSAL 9a).
-      const slot = held ?? owner.slots.take(tx, contended === "keep" ? "one" : "block");
+      const slot = nextSlot(tx);
       const { id } = slot;
       const everything = payloadOf(present);
       tx.need(() => touchedBy(id, everything));
@@ -201,7 +185,7 @@ async function submitOnce(
       const predecessors = owner.predecessors.current(ownerOf(id));
       const step = submit(tx, { id, payload, predecessors }, ctx.limits);
       // Without this write the next attempt would get the same slot.
-      if (step.reply.kind === "slotTaken" && slot.write !== null) tx.put(slot.write);
+      if (step.reply.kind === "slotTaken") tx.put(slot.write);
       if (step.reply.kind !== "submitted") return step.reply;
       // An instance that is too large to send must not be written: no replica could ever finish it.
       if (step.reply.deps.explicit.length > ctx.limits.submitDepsMax)
@@ -218,7 +202,7 @@ async function submitOnce(
           ...keepDependents(tx, { chosen, others }, heldBy),
         } as const;
       applyWrites(tx, step.writes);
-      if (slot.write !== null) tx.put(slot.write);
+      tx.put(slot.write);
       previous.forEach((before, i) => {
         if (before !== null && chosen.includes(requests[i] as ClientRequest))
           markResubmitted(tx, before, id);

@@ -1,8 +1,10 @@
 /** PROPOSAL 9a: a slot is taken in the transaction that uses it. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, instanceName, slotOf } from "../../protocol/ids.ts";
 import type { ReplicaId, Slot } from "../../protocol/types.ts";
+import { skipSlots } from "../support/unused-slots.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
 
@@ -83,20 +85,57 @@ describe("slots", () => {
     assert.equal(await cluster.read(3, "a"), "1");
   });
 
-  test("a batch that is split by contended keys takes one block, not one for each part", async (t) => {
+  test("a busy process leaves no slot unused", async (t) => {
     const cluster = await formed(t);
-    const write = async (key: string) => slotOf((await cluster.propose(1, set(key, "v"))).instance);
-    cluster.intercept(({ request }) => (request.kind === "preAccept" ? 100 : "deliver"));
-    // These make the process busy. Their instances stay undecided, so their keys are contended.
-    const keys = Array.from({ length: 100 }, (_, i) => `k${i}`);
-    const writes = [];
-    for (let i = 0; i < keys.length; i += 10) {
-      writes.push(...keys.slice(i, i + 10).map(write));
-      await virtualClock.sleep(8);
-    }
-    const used = new Set(await Promise.all([...writes, ...keys.map(write)]));
-    assert.ok(used.size > keys.length, `${used.size} instances`);
-    const unused = Math.max(...used) - Math.min(...used) + 1 - used.size;
-    assert.ok(unused <= 10, `${unused} unused slots among ${used.size} instances`);
+    const used = await burst(cluster);
+    assert.ok(used.size > 100, `${used.size} instances`);
+    assert.equal(await nextSlotAt(cluster, 1), Math.min(...used) + used.size);
+  });
+
+  test("a voter that restarts after a busy one is ready only with the writes that it missed", async (t) => {
+    const cluster = await formed(t);
+    const isReady = (at) => cluster.replica(at).report().problems.length === 0;
+    await burst(cluster);
+    await cluster.process(1).stop();
+    await cluster.start(1);
+    await until("the first voter is ready", () => isReady(1));
+    await cluster.process(2).stop();
+    for (let i = 0; i < 10; i++) await cluster.propose(1, set(`missed/${i}`, "v"));
+    // The owner gives up sending the commits to a peer that is down.
+    await virtualClock.sleep(3_000);
+    await cluster.start(2);
+    await until("the second voter is ready", () => isReady(2));
+    for (let i = 0; i < 10; i++) assert.equal(await cluster.local(2, `missed/${i}`), "v");
+  });
+
+  test("the unused slots that an earlier release left are recovered", async (t) => {
+    const cluster = await formed(t);
+    await cluster.propose(1, set("below", "v"));
+    await skipSlots(cluster, 1, 255);
+    const { instance } = await cluster.propose(1, set("above", "v"));
+    await until(
+      "the executed prefix has passed the gap",
+      async () => {
+        const [{ executed }] = await cluster.process(2).store.read("progress", [""]);
+        return frontierSlot(executed, one) >= slotOf(instance);
+      },
+      60_000,
+    );
   });
 });
+
+/** Writes 2,000 times a second at the first datacenter, and returns the slots of the writes. */
+async function burst(cluster) {
+  cluster.intercept(() => 70);
+  const writes = [];
+  for (let i = 0; i < 420; i++) {
+    writes.push(cluster.propose(1, set(`k/${i}`, "v")));
+    await virtualClock.sleep(0.5);
+  }
+  return new Set((await Promise.all(writes)).map(({ instance }) => slotOf(instance)));
+}
+
+async function nextSlotAt(cluster, at) {
+  const [{ next }] = await cluster.process(at).store.read("slots", [""]);
+  return next;
+}

@@ -8,10 +8,7 @@ story("below the bound, an absent voter catches up from the log in the same epoc
   const epochs = s.ledger.chain.length;
   s.isolate(3);
   await s.write(12);
-  await s.until(
-    "the prefix has passed the unused slots",
-    () => s.datacenter(1).disk.open.length === 0,
-  );
+  await s.until("the prefix has passed the writes", () => s.datacenter(1).disk.open.length === 0);
   await s.pass(4_000);
   const { retainedBytes, boundBytes } = s.replica(1).report().log;
   assert.deepEqual([Math.floor(retainedBytes / 12 / 1_000), boundBytes], [2, BOUND]);
