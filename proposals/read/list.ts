@@ -91,7 +91,7 @@ export async function readFilledPage(
  */
 async function readPage(
   ctx: Context,
-  { prefix, after, limit, delimiter, tombstones }: Omit<ListInput, "read">,
+  { prefix, after, limit, delimiter, tombstones, assertRoom }: Omit<ListInput, "read">,
 ): Promise<ListPage> {
   const entries: KeyEntry[] = [];
   const folders: Key[] = [];
@@ -132,6 +132,7 @@ async function readPage(
     }
     if (keys.length < count) return { entries, folders, next: null };
     scanned += keys.length;
+    assertRoom?.(bytes);
   }
   return { entries, folders, next };
 }

@@ -21,7 +21,10 @@ import type { SummaryCache } from "./summary-cache.ts";
  */
 const KEYS_AFTER_SKIP = 8;
 
-export type CollectInput = Pick<ListInput, "prefix" | "after" | "read" | "timeoutMs"> &
+export type CollectInput = Pick<
+  ListInput,
+  "prefix" | "after" | "read" | "timeoutMs" | "admitPage" | "assertRoom"
+> &
   Folders & { readonly withEntries: boolean; readonly withSummary: boolean };
 /** The next page begins after `next`, which is null at the end. */
 export type CollectPage = {
@@ -77,7 +80,7 @@ async function listLive(
   range: PrefixRange,
   input: CollectInput,
 ): Promise<LiveKeys> {
-  const { prefix, separator, timeoutMs } = input;
+  const { prefix, separator, timeoutMs, admitPage, assertRoom } = input;
   const endMs = scanEndMs(deps, input);
   const sampler = createFolderSampler(prefix, input);
   const entries: KeyEntry[] = [];
@@ -87,7 +90,16 @@ async function listLive(
   let limit = separator === "" ? fixedLimits.listEntriesMax : KEYS_AFTER_SKIP;
   let bytes = 0;
   for (;;) {
-    const page = await deps.replica.list({ prefix, after, limit, delimiter: "", read, timeoutMs });
+    const page = await deps.replica.list({
+      prefix,
+      after,
+      limit,
+      delimiter: "",
+      read,
+      timeoutMs,
+      admitPage,
+      assertRoom,
+    });
     for (const entry of page.entries) {
       if (isHidden(entry.key, prefix) || !isTextKey(entry.key) || !sampler.accept(entry.key))
         continue;

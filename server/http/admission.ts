@@ -9,6 +9,7 @@ import { createSemaphore } from "../../proposals/semaphore.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Guard } from "../access/guards.ts";
 import { type Refusal, sendError } from "./errors.ts";
+import { createResponseBudget, type ResponseBudget } from "./response-budget.ts";
 
 /**
  * "cheap": the request needs only this datacenter's store. "shared": it also needs other
@@ -34,6 +35,7 @@ export type Admission = {
    * @throws as `run`
    */
   readPage<T>(work: () => Promise<T>): Promise<T>;
+  readonly responses: ResponseBudget;
 };
 
 export type AdmissionInput = {
@@ -52,6 +54,7 @@ export type AdmissionInput = {
    * voter or a reconfiguration.
    */
   readonly busyFromShare: number;
+  readonly responsesBytesMax: number;
 };
 
 const SLOT_MS = 100;
@@ -74,6 +77,7 @@ export function createAdmission({
   inFlightMin,
   waitMaxMs,
   busyFromShare,
+  responsesBytesMax,
 }: AdmissionInput): Admission {
   const completed = createWindow(THROUGHPUT_SLOTS, (a, b) => a + b);
   const fewest = createWindow(STANDING_SLOTS, Math.min);
@@ -134,6 +138,7 @@ export function createAdmission({
     run,
     readPage: (work) =>
       run(() => pages.acquire(1).then((release) => work().finally(release)), { cost: "cheap" }),
+    responses: createResponseBudget(responsesBytesMax),
   };
 }
 

@@ -6,6 +6,9 @@
 import { Readable } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import type { FastifyReply } from "fastify";
+import type { Admission } from "./admission.ts";
+import type { RouteResponse } from "./request.ts";
+import { COUNTED_BYTES_MIN } from "./response-budget.ts";
 
 /** A chunk ends with the value that reaches this size. */
 export const CHUNK_BYTES = 1024 * 1024;
@@ -21,20 +24,33 @@ export function nextTurn(): Promise<void> {
   return lastTurn;
 }
 
-export function valueBytesOf(entries: readonly { readonly value: Uint8Array | null }[]): number {
-  return entries.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+/** The stored data in a page of keys or versions. */
+export function dataBytesOf(
+  entries: readonly { readonly key?: string; readonly value: Uint8Array | null }[],
+  withValues = true,
+): number {
+  return entries.reduce(
+    (sum, { key = "", value }) => sum + key.length + (withValues ? (value?.length ?? 0) : 0),
+    0,
+  );
 }
 
 /**
- * What a route returns for a body of plain JSON: the body itself, or a stream of its text if it is
- * large.
+ * What a route returns for a body of plain JSON that has stored data. A large body is admitted
+ * before it is built, and its text waits for the client outside the JavaScript heap.
  *
- * @param dataBytes the size of the values in the body
+ * @throws as `ResponseBudget.reserve`
  */
-export function jsonPayload(reply: FastifyReply, body: unknown, dataBytes: number): unknown {
-  if (dataBytes <= CHUNK_BYTES) return body;
+export function jsonPayload(
+  reply: FastifyReply,
+  { responses }: Pick<Admission, "responses">,
+  { body, dataBytes, isRead }: Omit<RouteResponse, "status">,
+): unknown {
+  if (dataBytes < COUNTED_BYTES_MIN) return body();
+  responses.reserve(reply.raw)(dataBytes, isRead);
   reply.type("application/json; charset=utf-8");
-  return Readable.from(jsonChunks(body), { objectMode: false });
+  if (dataBytes <= CHUNK_BYTES) return Buffer.from(JSON.stringify(body()));
+  return Readable.from(jsonChunks(body()), { objectMode: false });
 }
 
 /** The text that `JSON.stringify` gives for plain JSON. */

@@ -10,7 +10,7 @@ import { createSummaryCache } from "../collect/summary-cache.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, expected, parseQuery } from "../http/json.ts";
-import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
+import { dataBytesOf, jsonPayload } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { listed } from "./lists.ts";
 import { cursorOf, keyOfCursor, parsePrefixParameter } from "./pages.ts";
@@ -54,16 +54,19 @@ export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: 
         keysPerFolder: Number(keysPerFolder),
         withEntries: entries !== "none",
         withSummary: booleanOf(query.summary, "query.summary"),
+        admitPage: admission.readPage,
+        assertRoom: entries === "values" ? admission.responses.assertRoom : undefined,
       };
       const admit = input.read === "local" ? admission.readPage : admission.run;
       const page = await admit(() => collectPage(deps, cache, input));
-      const body = {
+      const body = () => ({
         entries: page.entries.map((entry) => listed(entry, entries === "keys")),
         summary: page.summary,
         cursor: cursorOf(page.next),
         stream,
-      };
-      return jsonPayload(reply, body, entries === "keys" ? 0 : valueBytesOf(page.entries));
+      });
+      const dataBytes = dataBytesOf(page.entries, entries === "values");
+      return jsonPayload(reply, admission, { body, dataBytes, isRead: true });
     },
   );
 }

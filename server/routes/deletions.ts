@@ -6,7 +6,7 @@ import { findDeletions } from "../changes/deletions.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, checkKey, entryToJson, expected, parseQuery } from "../http/json.ts";
-import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
+import { dataBytesOf, jsonPayload } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { parsePrefixParameter } from "./pages.ts";
 import { LIST_MODES, listModeOf } from "./read-mode.ts";
@@ -70,14 +70,14 @@ export function addDeletionsRoute(app: FastifyInstance, deps: AppDeps, admission
     const { deletions, ...page } = await admission.readPage(() =>
       findDeletions(deps, isWanted, query.cursor || undefined, withPurged),
     );
-    const body = {
+    const body = () => ({
       deletions: deletions.map(({ atMs, lease, ...state }) => ({
         ...entryToJson({ ...state, lease: lease ?? undefined }),
         atMs,
       })),
       ...page,
       ...(withPurged && { withPurged }),
-    };
-    return jsonPayload(reply, body, valueBytesOf(deletions));
+    });
+    return jsonPayload(reply, admission, { body, dataBytes: dataBytesOf(deletions), isRead: true });
   });
 }

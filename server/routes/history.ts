@@ -18,7 +18,7 @@ import {
   positiveOf,
   valueToJson,
 } from "../http/json.ts";
-import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
+import { dataBytesOf, jsonPayload } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { costOf, LIST_MODES } from "./read-mode.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
@@ -96,11 +96,13 @@ export function addHistoryRoute(app: FastifyInstance, deps: AppDeps, admission: 
         ? previewOf(each)
         : { value: valueToJson(each.value), valueBytes: each.value?.length ?? null }),
     });
-    const body = {
+    const body = () => ({
       ...page,
       versions: page.versions.map(toJson),
       earlier: page.earlier && toJson(page.earlier),
-    };
-    return jsonPayload(reply, body, isPreview ? 0 : valueBytesOf(page.versions));
+    });
+    const versions = page.earlier == null ? page.versions : [...page.versions, page.earlier];
+    const dataBytes = dataBytesOf(versions, !isPreview);
+    return jsonPayload(reply, admission, { body, dataBytes, isRead: true });
   });
 }

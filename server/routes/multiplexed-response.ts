@@ -2,6 +2,7 @@
 import type { OutgoingHttpHeaders } from "node:http";
 import type { FastifyReply } from "fastify";
 import { jsonChunks } from "../http/large-json.ts";
+import { COUNTED_BYTES_MIN } from "../http/response-budget.ts";
 
 export type ResponseStream = {
   /** Lines that are ready in the same tick are coalesced into one write. */
@@ -28,7 +29,7 @@ export function openResponse(reply: FastifyReply, keepsAlive: boolean): Response
   let lines = "";
   let lastLarge = Promise.resolve();
   const send = () => {
-    if (lines !== "" && !raw.destroyed) raw.write(lines);
+    if (lines !== "" && !raw.destroyed) raw.write(offHeap(lines));
     lines = "";
   };
   const flush = (line: string) =>
@@ -57,8 +58,13 @@ export function openResponse(reply: FastifyReply, keepsAlive: boolean): Response
       return lastLarge;
     },
     end() {
-      raw.end(lines);
+      raw.end(offHeap(lines));
       lines = "";
     },
   };
+}
+
+/** Text that may wait for its client would fill the heap, at up to six characters for a byte. */
+function offHeap(text: string): string | Buffer {
+  return text.length < COUNTED_BYTES_MIN ? text : Buffer.from(text);
 }

@@ -9,7 +9,7 @@ import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { asList, asObject, onlyFields } from "../http/fields.ts";
 import { entryToJson, expected, keyFromJson } from "../http/json.ts";
-import { jsonPayload } from "../http/large-json.ts";
+import { dataBytesOf, jsonPayload } from "../http/large-json.ts";
 import { createReadBudget, type ReadBudget, responseTooLarge } from "../http/read-budget.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { timeoutOf } from "../http/request-headers.ts";
@@ -47,9 +47,9 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
       serializerCompiler: () => JSON.stringify,
     },
     async (request, reply) => {
-      const { body, dataBytes } = await readKeys(deps, admission, request);
+      const response = await readKeys(deps, admission, request);
       reply.header("epoxy-replica", deps.replica.header(0).from);
-      return jsonPayload(reply, body(), dataBytes);
+      return jsonPayload(reply, admission, response);
     },
   );
 }
@@ -91,13 +91,9 @@ export async function readKeys(
 }
 
 function responseOf(entries: readonly Entry[], read?: Served): RouteResponse {
-  const dataBytes = entries.reduce(
-    (sum, { key, value }) => sum + key.length + (value?.length ?? 0),
-    0,
-  );
   return {
     status: 200,
-    dataBytes,
+    dataBytes: dataBytesOf(entries),
     isRead: true,
     body: () => ({ entries: entries.map(entryToJson), read }),
   };

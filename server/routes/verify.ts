@@ -12,6 +12,7 @@ import { parseStateName } from "../../protocol/state-names.ts";
 import type { Key } from "../../protocol/types.ts";
 import { STATE_NAME_BYTES_MAX } from "../../protocol/wire/scalars.ts";
 import { findLostVersions } from "../changes/lost-history.ts";
+import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import {
   booleanOf,
@@ -21,7 +22,7 @@ import {
   positiveOf,
   valueToJson,
 } from "../http/json.ts";
-import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
+import { dataBytesOf, jsonPayload } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { logAndReturn } from "../telemetry/dropped-errors.ts";
 import { AcceptLossResponse, LostHistoryResponse, VerifyResponse } from "./schemas/verify.ts";
@@ -87,7 +88,11 @@ export function addVerifyRoute(app: FastifyInstance, { replica, store, log }: Ap
   });
 }
 
-export function addLostHistoryRoute(app: FastifyInstance, deps: AppDeps): void {
+export function addLostHistoryRoute(
+  app: FastifyInstance,
+  deps: AppDeps,
+  admission: Admission,
+): void {
   const schema = {
     tags: ["cluster"],
     operationId: "listLostVersions",
@@ -111,12 +116,17 @@ export function addLostHistoryRoute(app: FastifyInstance, deps: AppDeps): void {
     )
       return { versions: [], cursor: null };
     const page = await findLostVersions(deps, cursor);
-    const versions = page.versions.map((each) => ({
-      ...each,
-      key: keyToJson(each.key),
-      value: valueToJson(each.value),
-    }));
-    return jsonPayload(reply, { ...page, versions }, valueBytesOf(page.versions));
+    const versions = () =>
+      page.versions.map((each) => ({
+        ...each,
+        key: keyToJson(each.key),
+        value: valueToJson(each.value),
+      }));
+    return jsonPayload(reply, admission, {
+      body: () => ({ ...page, versions: versions() }),
+      dataBytes: dataBytesOf(page.versions),
+      isRead: true,
+    });
   });
 }
 
