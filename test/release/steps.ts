@@ -237,7 +237,7 @@ export const steps: readonly Step[] = [
       torture([
         "mixed",
         "mixed-of-five",
-        ...casesOf("overload", "low-bandwidth", "workflows", "reconfiguration"),
+        ...casesOf("overload", "busy-restarts", "low-bandwidth", "workflows", "reconfiguration"),
       ]),
       torture(
         casesOf("drivers", "joining", "leases", "temporal"),
