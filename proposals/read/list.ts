@@ -3,11 +3,14 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import type { KeyEntry, ListInput, ListPage } from "../api.ts";
 import { type Context, obeyMark } from "../core/context.ts";
-import { countTogether } from "../core/page-size.ts";
+import { READ_TOGETHER } from "../core/page-size.ts";
 import { assertPermits } from "../core/status.ts";
 import { waitForWrites } from "./barrier.ts";
 import { assertSnapshotComplete } from "./local.ts";
 import { addedTo, type Reader, readOrdered } from "./read.ts";
+
+/** A write shares the store's connection with 32 pages, and waits for one read of each. */
+const SMALL_ENTRY_BYTES = 1_024;
 
 export async function list(ctx: Context, reader: Reader, input: ListInput): Promise<ListPage> {
   if (input.read === "linearizable")
@@ -102,9 +105,9 @@ async function readPage(
   for (let scanned = 0; scanned < ctx.limits.listNamesMax; ) {
     // With folders, most of the names that are read may be in the first one.
     const together =
-      folders.length === 0
-        ? countTogether(scanned, bytes, ctx.limits)
-        : countTogether(0, 0, ctx.limits);
+      folders.length === 0 && scanned > 0 && bytes / scanned < SMALL_ENTRY_BYTES
+        ? READ_TOGETHER.most
+        : READ_TOGETHER.least;
     const count = scanned === 0 ? Math.min(limit + 1, together) : together;
     const keys = (await ctx.store.recordIds("value", {
       prefix,

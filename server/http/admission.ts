@@ -4,12 +4,14 @@
  */
 
 import { quantity } from "../../lib/input/quantity.ts";
+import type { ListInput } from "../../proposals/api.ts";
 import type { Clock } from "../../proposals/ports.ts";
 import { createSemaphore } from "../../proposals/semaphore.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
 import type { Guard } from "../access/guards.ts";
 import { type Refusal, sendError } from "./errors.ts";
-import { createResponseBudget, type ResponseBudget } from "./response-budget.ts";
+import { createResponseBudget, type ResponseBudget, tooManyResponses } from "./response-budget.ts";
 
 /**
  * "cheap": the request needs only this datacenter's store. "shared": it also needs other
@@ -32,9 +34,18 @@ export type Admission = {
   /**
    * Admits cheap work that reads a page from the store. Each page may load megabytes, so only a few
    * run at once.
-   * @throws as `run`
+   * @throws as `run`, and also after a long wait for its turn
    */
   readPage<T>(work: () => Promise<T>): Promise<T>;
+  /**
+   * Admits a list in either mode. A linearizable one is shared work only until it has passed its
+   * barrier, so that no write is shed for the pages that wait for their turn.
+   * @throws as `readPage`
+   */
+  list<Input extends Pick<ListInput, "read" | "admitPage">, T>(
+    input: Input,
+    work: (admitted: Input) => Promise<T>,
+  ): Promise<T>;
   readonly responses: ResponseBudget;
 };
 
@@ -64,6 +75,8 @@ const THROUGHPUT_SLOTS = 10;
 const STANDING_SLOTS = 4;
 const RETRY_AFTER_MAX_SECONDS = 10;
 const PAGES_AT_ONCE = 32;
+/** A longer queue would end in timeouts, which look like a lost quorum. */
+const PAGE_WAIT_MS_MAX = fixedLimits.timeoutDefaultMs / 2;
 
 /**
  * Measures the standing queue, as CoDel does (RFC 8289): the minimum number of commands in flight
@@ -133,13 +146,36 @@ export function createAdmission({
     }
   };
 
-  return {
-    refusal,
-    run,
-    readPage: (work) =>
-      run(() => pages.acquire(1).then((release) => work().finally(release)), { cost: "cheap" }),
-    responses: createResponseBudget(responsesBytesMax),
+  async function inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const queuedMs = clock.monotonicMs();
+    const release = await pages.acquire(1);
+    try {
+      if (clock.monotonicMs() - queuedMs > PAGE_WAIT_MS_MAX) throw tooManyResponses();
+      return await work();
+    } finally {
+      release();
+    }
+  }
+
+  const readPage: Admission["readPage"] = (work) => run(() => inTurn(work), { cost: "cheap" });
+
+  const list: Admission["list"] = async (input, work) => {
+    if (input.read === "local") return readPage(() => work(input));
+    const { listing } = await run(async () => {
+      let pass = (): void => {};
+      const barrier = new Promise<void>((resolve) => (pass = resolve));
+      const admitPage: ListInput["admitPage"] = (load) => {
+        pass();
+        return readPage(load);
+      };
+      const listing = work({ ...input, admitPage });
+      await Promise.race([barrier, listing]);
+      return { listing };
+    });
+    return listing;
   };
+
+  return { refusal, run, readPage, list, responses: createResponseBudget(responsesBytesMax) };
 }
 
 /**

@@ -44,12 +44,7 @@ export function createResponseBudget(bytesMax: number): ResponseBudget {
 
   function assertRoom(bytes: number): void {
     // Reads leave half of the room to the results of writes, which are applied by then.
-    if (bytes < COUNTED_BYTES_MIN || usedBytes + bytes <= bytesMax / 2) return;
-    throw new EpoxyError(
-      "overloaded",
-      "too many large responses are waiting for their clients at this server: try again in a moment, or read fewer keys at once",
-      { reason: "responseLimit", retryAfterSeconds: 1 },
-    );
+    if (bytes >= COUNTED_BYTES_MIN && usedBytes + bytes > bytesMax / 2) throw tooManyResponses();
   }
 
   return {
@@ -75,6 +70,15 @@ export function createResponseBudget(bytesMax: number): ResponseBudget {
       };
     },
   };
+}
+
+/** It has a reason, so that its client does not slow its writes down. */
+export function tooManyResponses(): EpoxyError {
+  return new EpoxyError(
+    "overloaded",
+    "this server is reading or sending too many large responses: try again in a moment, or read fewer keys at once",
+    { reason: "responseLimit", retryAfterSeconds: 1 },
+  );
 }
 
 function resultNotSent(): EpoxyError {

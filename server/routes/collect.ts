@@ -54,11 +54,9 @@ export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: 
         keysPerFolder: Number(keysPerFolder),
         withEntries: entries !== "none",
         withSummary: booleanOf(query.summary, "query.summary"),
-        admitPage: admission.readPage,
         assertRoom: entries === "values" ? admission.responses.assertRoom : undefined,
       };
-      const admit = input.read === "local" ? admission.readPage : admission.run;
-      const page = await admit(() => collectPage(deps, cache, input));
+      const page = await admission.list(input, (admitted) => collectPage(deps, cache, admitted));
       const body = () => ({
         entries: page.entries.map((entry) => listed(entry, entries === "keys")),
         summary: page.summary,

@@ -36,7 +36,6 @@ test("large lists with slow readers", async (t) => {
       await t.test(`${count} ${read} ones get a page or 429, and writes go on`, async () => {
         const agent = new Agent();
         const lists = [];
-        // A larger burst would overflow the kernel's queue of new connections.
         for (let i = 0; i < count; i++) {
           lists.push(listLate(`${url}/v1/kv?prefix=list/&limit=1000&read=${read}`, agent));
           if (i % 100 === 99) await client.put("alive", `${i}`, { lease });

@@ -23,7 +23,7 @@ describe("admission control bounds the pages that are read from the local store"
       // The first read with a bounded age starts the barriers, and later ones are local.
       await replica.readIfFresh("a", 60_000, 1_000);
       await virtualClock.sleep(2_000);
-      cluster.datacenter(1).hooks.latency = () => virtualClock.sleep(100);
+      cluster.datacenter(1).hooks.latency = () => virtualClock.sleep(50);
       const { app } = await virtualServer(t, { replica, store, inFlightMax: 40 });
       const startMs = virtualClock.monotonicMs();
       const send = async () => ({
@@ -35,7 +35,7 @@ describe("admission control bounds the pages that are read from the local store"
       // 32 are read at once, and the others after them.
       const first = responses[31];
       const last = responses[32];
-      assert.ok(last.ms - first.ms >= 100, `${first.ms} and ${last.ms} ms`);
+      assert.ok(last.ms - first.ms >= 50, `${first.ms} and ${last.ms} ms`);
     });
   }
 });
@@ -86,4 +86,33 @@ test("lists that wait for a quorum do not delay a local one", async (t) => {
   const { statusCode } = await app.inject("/v1/kv?read=local");
   assert.deepEqual([statusCode, finished], [200, 0]);
   await Promise.all(waiting);
+});
+
+test("linearizable pages that wait for their turn leave the writes their places", async (t) => {
+  const cluster = await formed(t, { datacenters: 1 });
+  const { replica, store } = cluster.process(1);
+  const recordIds = store.recordIds;
+  let reading = 0;
+  t.mock.method(store, "recordIds", async (...all) => {
+    if (all[0] === "value" && ++reading) await virtualClock.sleep(1_000);
+    return recordIds(...all);
+  });
+  const { app } = await virtualServer(t, { replica, store, inFlightMax: 40 });
+  const lists = Promise.all(Array.from({ length: 40 }, () => app.inject("/v1/kv")));
+  await until("all slots are taken", () => reading >= 32);
+  const write = await app.inject({ method: "PUT", url: "/v1/kv/a", payload: "1" });
+  assert.equal(write.statusCode, 200);
+  await lists;
+});
+
+test("a linearizable page that waits too long is refused as overload, not for a lost quorum", async (t) => {
+  const cluster = await formed(t, { datacenters: 1 });
+  const { replica, store } = cluster.process(1);
+  cluster.datacenter(1).hooks.latency = () => virtualClock.sleep(100);
+  const { app } = await virtualServer(t, { replica, store });
+  const responses = await Promise.all(Array.from({ length: 1_500 }, () => app.inject("/v1/kv")));
+  assert.deepEqual(
+    new Set(responses.map((response) => response.json().error?.reason ?? response.statusCode)),
+    new Set([200, "responseLimit"]),
+  );
 });
