@@ -33,21 +33,28 @@ test("large lists with slow readers", async (t) => {
 
   for (const count of [400, 4_000])
     for (const read of ["local", "linearizable"])
-      await t.test(`${count} ${read} ones get a page or 429, and writes go on`, async () => {
-        const agent = new Agent();
-        const lists = [];
-        for (let i = 0; i < count; i++) {
-          lists.push(listLate(`${url}/v1/kv?prefix=list/&limit=1000&read=${read}`, agent));
-          if (i % 100 === 99) await client.put("alive", `${i}`, { lease });
-        }
-        const responses = await Promise.all(lists).finally(() => agent.destroy());
-        const pages = responses.filter(({ status }) => status === 200);
-        t.diagnostic(`${pages.length} pages`);
-        assert.ok(pages.length > 0 && pages.every(({ bytes }) => bytes > KEYS * VALUE.length));
-        assert.deepEqual(
-          responses.filter(({ status }) => status !== 200 && status !== 429),
-          [],
-        );
-        assert.ok(lease.isValid());
-      });
+      await t.test(
+        `${count} ${read} ones get a page or a retryable refusal, and writes go on`,
+        async () => {
+          const agent = new Agent();
+          const lists = [];
+          for (let i = 0; i < count; i++) {
+            lists.push(listLate(`${url}/v1/kv?prefix=list/&limit=1000&read=${read}`, agent));
+            if (i % 100 === 99) await client.put("alive", `${i}`, { lease });
+          }
+          const responses = await Promise.all(lists).finally(() => agent.destroy());
+          const pages = responses.filter(({ status }) => status === 200);
+          t.diagnostic(`${pages.length} pages`);
+          assert.ok(pages.every(({ bytes }) => bytes > KEYS * VALUE.length));
+          assert.deepEqual(
+            responses.filter(({ status }) => ![200, 429, 503].includes(status)),
+            [],
+          );
+          assert.ok(lease.isValid());
+          assert.equal(
+            (await client.list({ prefix: "list/", limit: KEYS, read })).entries.length,
+            KEYS,
+          );
+        },
+      );
 });

@@ -91,13 +91,15 @@ test("lists that wait for a quorum do not delay a local one", async (t) => {
 test("linearizable pages that wait for their turn leave the writes their places", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   const { replica, store } = cluster.process(1);
-  const recordIds = store.recordIds;
   let reading = 0;
-  t.mock.method(store, "recordIds", async (...all) => {
-    if (all[0] === "value" && ++reading) await virtualClock.sleep(1_000);
-    return recordIds(...all);
-  });
-  const { app } = await virtualServer(t, { replica, store, inFlightMax: 40 });
+  const slowly = (load) => async () => {
+    reading++;
+    await virtualClock.sleep(1_000);
+    return load();
+  };
+  const list = (input) =>
+    replica.list({ ...input, admitPage: (load) => input.admitPage(slowly(load)) });
+  const { app } = await virtualServer(t, { replica: { ...replica, list }, store, inFlightMax: 40 });
   const lists = Promise.all(Array.from({ length: 40 }, () => app.inject("/v1/kv")));
   await until("all slots are taken", () => reading >= 32);
   const write = await app.inject({ method: "PUT", url: "/v1/kv/a", payload: "1" });
