@@ -89,7 +89,7 @@ export class ExportFrames {
 
 /** A time without a zone would depend on the machine that imports it. */
 function timeOf(takenAt: unknown): number {
-  const hasZone = typeof takenAt === "string" && /T.*(Z|[+-]\d\d:\d\d)$/.test(takenAt);
+  const hasZone = typeof takenAt === "string" && /T[\d:.]{5,18}(Z|[+-]\d\d:\d\d)$/.test(takenAt);
   const ms = hasZone ? Date.parse(takenAt) : Number.NaN;
   if (!Number.isNaN(ms)) return ms;
   throw new InputError('"takenAt" must be a time such as 2026-03-01T14:05:00Z. Export it again');
