@@ -60,6 +60,8 @@ export const stepRefusals = {
   withoutTemporal: "withoutTemporal",
   /** The datacenter that is being added already has the data of a replica. */
   storeNotEmpty: "storeNotEmpty",
+  /** The settings of the datacenter that is being added contradict its name or API address. */
+  settingsDiffer: "settingsDiffer",
 } as const;
 
 /**

@@ -15,9 +15,11 @@ import {
   temporalSettings,
   watchDurability,
 } from "./components.ts";
+import { createOthers } from "./console/others.ts";
 import { listen, REQUEST_TIMEOUT_MS } from "./http/listen.ts";
 import { checkIdentity } from "./identity-check.ts";
 import { exportAdvisories, exportWorkerMetrics } from "./process-metrics.ts";
+import { queryMismatch } from "./routes/members/candidate.ts";
 import type { Settings } from "./settings/settings.ts";
 import { stopOnSignals } from "./stop-on-signals.ts";
 import { connectionSettings } from "./temporal/connection.ts";
@@ -36,7 +38,7 @@ export async function runWorker(
   lifecycleOf = stopOnSignals,
 ): Promise<void> {
   const components = await assemble(settings, "worker", again);
-  const { log, replica } = components;
+  const { log, replica, liveSettings, connectPeer } = components;
   const { stopping, onStarted } = lifecycleOf(log);
   const durability = watchDurability(components, stopping);
   await replica.start();
@@ -49,10 +51,13 @@ export async function runWorker(
   const onTemporal = (isReachable: boolean) => {
     temporalIsReachable = isReachable;
   };
+  const { peerSecrets } = liveSettings;
+  const others = createOthers({ clock: systemClock, replica, peerSecrets, connectPeer });
   const worker = startWorker({
-    settings: temporalSettings(settings, components.liveSettings),
+    settings: temporalSettings(settings, liveSettings),
     replica,
     log,
+    mismatchOf: (member) => queryMismatch(others, member, settings.cluster),
     signal: stopping,
     onTemporal,
   });
@@ -61,7 +66,7 @@ export async function runWorker(
   );
   await Promise.race([worker, stopped]);
   if (app !== null) await bounded(app.close());
-  await close(components);
+  await close({ ...components, others });
 }
 
 function temporalAddress(settings: Settings): string {

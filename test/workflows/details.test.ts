@@ -143,3 +143,12 @@ test("without a specific code, the message of a blocked change decides the advic
     assert.match(coordinatorDetails(null, now, []).split("What to do:")[1] ?? "", advice, error);
   }
 });
+
+test("JSON in a refusal is code, in which Temporal's UI leaves the quotes straight", () => {
+  const now = { generation: 1, phase: "settled", since: 0, detail: "x", replicas: [] } as const;
+  const text = 'there is no field "learner": write "voter": false';
+  assert.match(
+    coordinatorDetails(null, now, [{ at: 0, generation: 1, text }]),
+    /no field `"learner"`: write `"voter": false`$/,
+  );
+});

@@ -45,10 +45,14 @@ export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): J
   const { kind, target } = join;
   const { name = "", peerUrl = "" } = kind === "rejoin" ? target : {};
   const [fields, setFields] = useState<Fields>({ name, peerUrl, apiUrl: "", isLearner: false });
-  const listed = { name: fields.name.trim(), peerUrl: fields.peerUrl.trim() };
+  const listed = {
+    name: fields.name.trim(),
+    peerUrl: fields.peerUrl.trim(),
+    apiUrl: fields.apiUrl.trim(),
+  };
   const [checked, setChecked] = useState<(CandidateCheck & { readonly of: string }) | null>(null);
   const action = useAction();
-  // A result is valid only for the name and address that were checked.
+  // A result is valid only for the name and addresses that were checked.
   const result = checked?.of === JSON.stringify(listed) ? checked : null;
   const taken = datacenters.find(
     (each) => kind !== "rejoin" && each.name === listed.name && each.id !== target?.id,
@@ -66,7 +70,7 @@ export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): J
   const submit = (): void => {
     const member = {
       ...listed,
-      apiUrl: fields.apiUrl.trim() || (result?.apiUrl ?? ""),
+      apiUrl: listed.apiUrl || (result?.apiUrl ?? ""),
       voter: !fields.isLearner,
     };
     action.run(async () => onAccepted(await send(session.client, join, member)));
@@ -101,6 +105,12 @@ export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): J
         </Notice>
       )}
       {result !== null && <Checks checks={result.checks} />}
+      {hasPassed && listed.apiUrl !== "" && listed.apiUrl !== result?.apiUrl && (
+        <Notice tone="warning">
+          Its settings have the API address {result?.apiUrl}. Keep {listed.apiUrl} only if clients
+          reach it there, as through a load balancer.
+        </Notice>
+      )}
       <ForecastView
         forecast={forecastOf(datacenters, {
           removes: target?.id ?? null,

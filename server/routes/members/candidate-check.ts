@@ -4,11 +4,12 @@
  */
 import type { FastifyRequest } from "fastify";
 import { EpoxyError } from "../../../protocol/errors.ts";
-import { CONTROL_CHARACTER, parseMember } from "../../../protocol/parse-member.ts";
+import { CONTROL_CHARACTER, parseMember, parseMemberUrl } from "../../../protocol/parse-member.ts";
 import type { Candidate, Others } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { isHttpUrl } from "../../http/http-url.ts";
 import { expected, parseQuery } from "../../http/json.ts";
+import { apiAddressProblemOf } from "./api-address.ts";
 import { type Listed, mismatchOf, obstaclesOf, survey } from "./candidate.ts";
 
 export type CandidateCheck = {
@@ -35,24 +36,39 @@ export async function candidateCheck(
       "forbidden",
       "this route contacts another server, so a link cannot call it: send the header Epoxy-Timeout-Ms",
     );
-  const surveyed = await survey(others, listedOf(originalUrl));
+  const { apiUrl, ...listed } = listedOf(originalUrl);
+  const surveyed = await survey(others, listed);
   if (surveyed.candidate === null)
     return { apiUrl: null, checks: [checkOf(REACHABLE, `${surveyed.name} ${surveyed.failure}`)] };
-  return checkCandidate(surveyed, surveyed.candidate, {
+  const result = checkCandidate(listed, surveyed.candidate, {
     cluster: deps.datacenter.cluster,
     format: deps.replica.report().format,
   });
+  if (apiUrl === null) return result;
+  const problem = await apiAddressProblemOf({ ...listed, apiUrl }, surveyed.candidate);
+  return {
+    ...result,
+    checks: [...result.checks, checkOf("Its API address is plausible", problem)],
+  };
 }
 
 /** Accepts what `POST /v1/cluster/replicas` accepts. @throws EpoxyError badRequest */
-function listedOf(url: string): Listed {
-  const { name, peerUrl: bytes = "" } = parseQuery(url, ["name", "peerUrl"]);
-  const peerUrl = Buffer.from(bytes, "latin1").toString("utf8");
+function listedOf(url: string): Listed & { readonly apiUrl: string | null } {
+  const { name, ...query } = parseQuery(url, ["name", "peerUrl", "apiUrl"]);
+  const peerUrl = addressOf(query.peerUrl, "the peer address", "https://host:7111");
+  const apiUrl = query.apiUrl
+    ? addressOf(query.apiUrl, "the API address", "https://host:7110")
+    : null;
   const parsed = parseMember({ name, peerUrl, apiUrl: peerUrl });
   if (parsed.kind === "refused") throw new EpoxyError("badRequest", `the ${parsed.message}`);
-  if (!isHttpUrl(peerUrl) || CONTROL_CHARACTER.test(peerUrl))
-    throw expected("query.peerUrl", "a URL like https://host:7111");
-  return parsed.member;
+  return { ...parsed.member, apiUrl };
+}
+
+function addressOf(bytes: string | undefined, what: string, example: string): string {
+  const url = parseMemberUrl(Buffer.from(bytes ?? "", "latin1").toString("utf8"));
+  if (url === null || !isHttpUrl(url) || CONTROL_CHARACTER.test(url))
+    throw expected(what, `a URL like ${example}, without user or query`);
+  return url;
 }
 
 /** Exported for its test. */

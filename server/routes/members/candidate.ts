@@ -1,12 +1,14 @@
 /**
- * What a datacenter says about its store before it is added to a cluster. `epoxy init` and
- * `epoxy members rejoin` decide by it.
+ * What a datacenter says about its settings and its store before it is added to a cluster.
+ * `epoxy init`, `epoxy members rejoin` and the coordinator decide by it.
  */
 import { MEMBERS_KEY } from "../../../proposals/core/context.ts";
 import { PeerRefused } from "../../../proposals/ports.ts";
+import type { MemberFields } from "../../../protocol/parse-member.ts";
 import { includesWorker } from "../../console/has-worker.ts";
-import { type Candidate, type Others, whyNot } from "../../console/others.ts";
+import { type Candidate, type Others, UNKNOWN_PATH, whyNot } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
+import { apiAddressProblemOf } from "./api-address.ts";
 
 export type Listed = { readonly name: string; readonly peerUrl: string };
 /** `failure` says why there is no candidate. */
@@ -81,6 +83,24 @@ export function mismatchOf(
   if (candidate.cluster !== cluster)
     return `${name} has the cluster name ${candidate.cluster} in its settings, not ${cluster}: give all datacenters the same one`;
   return null;
+}
+
+/**
+ * How the request to add a member contradicts the settings of the datacenter at its peer address.
+ * Null if it does not, or if a proxy forwards only the protocol's messages to that datacenter.
+ */
+export async function queryMismatch(
+  others: Pick<Others, "candidateAt">,
+  member: MemberFields,
+  cluster: string,
+): Promise<string | null> {
+  try {
+    const candidate = await others.candidateAt(member.peerUrl);
+    return mismatchOf(member, candidate, cluster) ?? (await apiAddressProblemOf(member, candidate));
+  } catch (error) {
+    if (error instanceof PeerRefused && error.code === UNKNOWN_PATH) return null;
+    throw error;
+  }
 }
 
 /** Why a datacenter with an empty or restored store could not complete its join now. */

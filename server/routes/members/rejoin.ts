@@ -7,6 +7,7 @@ import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Member } from "../../../protocol/types.ts";
 import type { Candidate, Others } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
+import { apiAddressProblemOf } from "./api-address.ts";
 import { mismatchOf, obstaclesOf, ownCandidate, survey } from "./candidate.ts";
 
 export type RejoinResponse = {
@@ -64,6 +65,13 @@ export async function rejoin(
   const obstacles = obstaclesOf(name, candidate);
   if (obstacles.length > 0)
     throw new EpoxyError("notReady", `nothing was changed: ${obstacles.join("; ")}`);
+  // The coordinator would refuse the address only after the removal.
+  const problem = isJoining ? null : await apiAddressProblemOf(newest, candidate);
+  if (problem !== null)
+    throw new EpoxyError(
+      "badRequest",
+      `nothing was changed: ${problem}. \`epoxy members set\` changes the address in the list of members`,
+    );
 
   const tookOver = entries.some(({ id }) => id === coordinator);
   if (tookOver) await deps.takeover(timeoutMs);
