@@ -12,6 +12,10 @@ import type { Live } from "../access/live.ts";
 export type ConnectPeer = buildConnector.connector;
 
 const CONNECT_MS = 2_000;
+const NOT_TLS: ReadonlySet<unknown> = new Set([
+  "ERR_SSL_WRONG_VERSION_NUMBER",
+  "ERR_SSL_PACKET_LENGTH_TOO_LONG",
+]);
 
 export function createConnectPeer({ now, onChange }: Live<Tls | null>): ConnectPeer {
   const make = () => {
@@ -27,6 +31,10 @@ export function createConnectPeer({ now, onChange }: Live<Tls | null>): ConnectP
   return (options, callback) => {
     const ca = now()?.ca ?? null;
     connect(options, (...result) => {
+      const [error] = result;
+      // OpenSSL's message names only its own source file and routine.
+      if (error !== null && NOT_TLS.has((error as NodeJS.ErrnoException).code))
+        error.message = "the port does not use TLS, but its URL begins with https://";
       callback(...result);
       if (result[1] instanceof TLSSocket) register(result[1], ca);
     });

@@ -10,8 +10,13 @@ const Url = Type.String({
   minLength: 1,
   maxLength: MEMBER_URL_CHARACTERS_MAX,
   pattern: "^https?://",
+  description: "An address is a URL like https://host:7110, without user or query.",
 });
-const Name = Type.String({ pattern: MEMBER_NAME.source });
+const Name = Type.String({
+  pattern: MEMBER_NAME.source,
+  description:
+    "A name has 1 to 63 letters, digits, dots, dashes or underscores, and begins with a letter or digit.",
+});
 const newMember = { name: Name, peerUrl: Url, apiUrl: Url };
 export const ReplicaParameter = Type.Object({
   id: Type.Integer({ minimum: 1, maximum: REPLICA_ID_MAX }),
