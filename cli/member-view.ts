@@ -7,9 +7,9 @@ import type { Context } from "./context.ts";
 type View = { readonly client: Client; readonly cluster: ClusterResponse };
 
 /**
- * A datacenter that lost its data responds that it is in no cluster. That is no error, so the
- * client does not fail over. The other addresses are then tried here, and that response stands only
- * if none of them is a member.
+ * A datacenter that lost its data, or was removed, responds that it is no member. That is no error,
+ * so the client does not fail over. The other addresses are then tried here, and that response
+ * stands only if none of them is a member.
  *
  * @throws RequestError if no address responds
  */
@@ -19,11 +19,9 @@ export async function memberView({
   at,
 }: Pick<Context, "client" | "endpoints" | "at">): Promise<View> {
   const cluster = await client.cluster();
-  if (cluster.clusterId !== null || endpoints.length === 1) return { client, cluster };
+  if (isOfMember(cluster) || endpoints.length === 1) return { client, cluster };
   const others = await Promise.all(endpoints.map((url) => viewOf(at(url))));
-  return (
-    others.find((view) => view !== null && view.cluster.clusterId !== null) ?? { client, cluster }
-  );
+  return others.find((view) => view !== null && isOfMember(view.cluster)) ?? { client, cluster };
 }
 
 /**
@@ -32,6 +30,10 @@ export async function memberView({
  */
 export function viaMember(context: Parameters<typeof memberView>[0]): Pick<Client, "cluster"> {
   return { cluster: async () => (await memberView(context)).cluster };
+}
+
+function isOfMember({ clusterId, replica }: ClusterResponse): boolean {
+  return clusterId !== null && replica.status !== "removed";
 }
 
 async function viewOf(client: Client): Promise<View | null> {

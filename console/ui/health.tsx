@@ -8,6 +8,7 @@ export type Verdict = { readonly tone: Tone; readonly label: string };
 
 /** Only a cluster without problems and without a change in progress is called healthy. */
 export function verdictOf({ summary, problems, cluster, members }: Assessment): Verdict {
+  if (cluster.replica.status === "removed") return { tone: "warning", label: "Removed" };
   if (members.length === 0) return { tone: "warning", label: "In no cluster" };
   if (summary.state === "unavailable") return { tone: "bad", label: "Unavailable" };
   if (summary.state === "degraded") return { tone: "warning", label: "Degraded" };

@@ -72,7 +72,7 @@ export function assess(overview: {
     healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)),
   );
   const members = withOutlook(withLeavingVoters(reported, cluster, datacenters), datacenters);
-  const summary = summarizeHealth(members, "by opening its console");
+  const summary = summarizeHealth(cluster, members, "console");
   // Older builds do not report their clock, and this server is the reference.
   const unmeasured = members
     .filter(({ clockAheadMs }) => clockAheadMs === null)

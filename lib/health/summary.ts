@@ -2,6 +2,7 @@
  * The one line of `status`, `doctor` and the console that says what is wrong with the cluster, and
  * what that means for writes.
  */
+import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
 import { type Condition, classifyDatacenter, VOTING } from "./condition.ts";
 import { formatNames } from "./format.ts";
 import { hasManyLearners } from "./learners.ts";
@@ -19,8 +20,21 @@ export type Summary = {
 type Classified = Health & { readonly condition: Condition };
 type Effect = { readonly writable: boolean; readonly text: string };
 
-/** @param elsewhere how the user gets to another datacenter */
-export function summarizeHealth(health: readonly Health[], elsewhere = "with --api URL"): Summary {
+/** How the user gets to another datacenter. */
+const ELSEWHERE = { command: "with --api URL", console: "by opening its console" } as const;
+export const REMOVED = {
+  command: "this datacenter was removed. Stop it, and give the address of a member with --api URL",
+  console: "this datacenter was removed. Stop it, and open the console of a member",
+} as const;
+
+export function summarizeHealth(
+  { replica }: Pick<ClusterResponse, "replica">,
+  health: readonly Health[],
+  shownIn: "command" | "console" = "command",
+): Summary {
+  // The members refuse its requests, so they would all seem to be down.
+  if (replica.status === "removed") return { state: "unavailable", text: REMOVED[shownIn] };
+  const elsewhere = ELSEWHERE[shownIn];
   if (health.length === 0)
     return {
       state: "unavailable",

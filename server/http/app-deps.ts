@@ -119,6 +119,8 @@ export type AppDeps = {
   readonly readyProblems: () => readonly Problem[];
   readonly storeAdvisories?: () => readonly Advisory[];
   readonly workflowAdvisories?: () => readonly Advisory[];
+  /** The coordinator's page in the UI of this datacenter's Temporal. */
+  readonly workflowUrl?: () => string | null;
   readonly keyAdvisories?: () => readonly Advisory[];
   /**
    * Whether the server is shutting down. Responses then close their connection, so that clients

@@ -78,8 +78,13 @@ export function addConsoleRoutes(
     const report = deps.replica.report();
     // `parseQuery` would refuse other parameters, which this route has always ignored.
     const isForVoters = new URLSearchParams(originalUrl.split("?")[1]).get("voters") === "true";
+    // The members that a removed datacenter remembers refuse its queries.
+    const cluster = {
+      ...clusterView(report, null),
+      ...(report.status === "removed" && { replicas: [] }),
+    };
     return changes.follow(async (isChanging) => ({
-      ...(await overview(clusterView(report, null), {
+      ...(await overview(cluster, {
         self: report.self,
         ...overviewPart,
         others,
@@ -198,5 +203,6 @@ export async function ownView(
     frozenEpoch,
     wallMs: deps.clock.wallMs(),
     reconfiguration,
+    workflowUrl: deps.workflowUrl?.() ?? null,
   };
 }

@@ -183,13 +183,21 @@ function logOf(samples: readonly Sample[], { epoch, log }: Sample): Replication[
   };
 }
 
-/** A transfer begins by deleting the old records, so the rate counts from the last decrease. */
+/**
+ * A transfer begins by deleting the old records, so the rate counts from the last decrease. The
+ * count also stands still while the workflow starts, so a rate of 0 needs a whole window.
+ */
 function snapshotRate(samples: readonly Sample[]): number | null {
   const decreased = samples.findLastIndex(
     ({ records }, i) => (records ?? NaN) < (samples[i - 1]?.records ?? NaN),
   );
   const since = samples.slice(Math.max(0, Math.min(decreased, samples.length - 2)));
-  return ratePerSecond(since, ({ isReceiving, records }) => (isReceiving ? (records ?? NaN) : NaN));
+  const rate = ratePerSecond(since, ({ isReceiving, records }) =>
+    isReceiving ? (records ?? NaN) : NaN,
+  );
+  return rate === 0 && since.filter(({ isReceiving }) => isReceiving).length <= WINDOW
+    ? null
+    : rate;
 }
 
 /** The mean rate of change since the value was last NaN. Null without two such samples. */

@@ -59,14 +59,25 @@ async function historyVersion(client: Client, cluster: string): Promise<string |
     : `${run.runId}/${run.historyLength}`;
 }
 
+/** The coordinator's page in Temporal's UI; null if the settings name no UI. */
+export function coordinatorUrl(
+  { cluster, uiUrl }: TemporalSettings,
+  namespace: string,
+): string | null {
+  const base = uiUrl?.replace(/(?<!\/)\/+$/, "");
+  const workflowId = messages.coordinatorWorkflowId(cluster);
+  return base === undefined
+    ? null
+    : `${base}/namespaces/${encodeURIComponent(namespace)}/workflows/${encodeURIComponent(workflowId)}`;
+}
+
 async function queryReconfiguration(
   client: Client,
   settings: TemporalSettings,
   namespace: string,
   endMs = performance.now() + BUSY_MS,
 ): Promise<ReconfigurationView | null> {
-  const { cluster, uiUrl } = settings;
-  const workflowId = messages.coordinatorWorkflowId(cluster);
+  const workflowId = messages.coordinatorWorkflowId(settings.cluster);
   const handle = client.workflow.getHandle<typeof coordinator>(workflowId);
   try {
     const {
@@ -78,17 +89,12 @@ async function queryReconfiguration(
       steps,
       dropped = [],
     } = await handle.query(messages.reconfiguration);
-    const base = uiUrl?.replace(/(?<!\/)\/+$/, "");
-    const workflowUrl =
-      base === undefined
-        ? null
-        : `${base}/namespaces/${encodeURIComponent(namespace)}/workflows/${encodeURIComponent(workflowId)}`;
     const view = {
       generation,
       phase: phase === "freezing" ? await finerPhase(handle) : phase,
       since,
       detail,
-      workflowUrl,
+      workflowUrl: coordinatorUrl(settings, namespace),
       replicas,
       ...(dropped.length > 0 && { dropped }),
     };

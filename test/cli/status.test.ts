@@ -595,7 +595,7 @@ for (const [what, datacenters, cluster, warnings] of [
 
 test("a snapshot that has all its records is shown as completing, without a percentage", async (t) => {
   const reporting = (snapshot) => ({
-    own: { replication: { lagging: [], log: {}, records: 9, snapshot } },
+    own: { epoch: snapshot ? 0 : 4, replication: { lagging: [], log: {}, records: 9, snapshot } },
   });
   const { stderr } = await (await serve(t, [reporting(null), reporting({ recordsPerSecond: 3 })]))(
     "status",

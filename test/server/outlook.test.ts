@@ -159,6 +159,23 @@ test("the end of a snapshot is predicted", async (t) => {
   await until("it no longer lags", () => lag(3) === null);
 });
 
+test("a snapshot counts as stalled only after a whole window without a record", async (t) => {
+  const stop = createStop();
+  t.after(() => stop.abort());
+  const latest = trackReplication({
+    clock,
+    log: noLog,
+    signal: stop.signal,
+    report: () => ({ status: "learning", epoch: 0, executed: 0, peers: [], log: {} }),
+    store: { summary: async () => ({ records: 80 }) },
+  });
+  const isStalledAfter = async (ms: number) => {
+    await clock.sleep(ms);
+    return isFallingBehind(assessLag(4, [{ id: 4, own: { replication: latest() } }]));
+  };
+  assert.deepEqual([await isStalledAfter(21_000), await isStalledAfter(60_000)], [false, true]);
+});
+
 test("an idle store is sampled every ten minutes and a growing one at once, and the parts add up to its size", async () => {
   let samples = 0;
   const parts = { log: 4e6, changeStream: 2e6, idempotency: 1e6, overhead: 0 };

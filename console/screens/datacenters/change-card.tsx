@@ -40,7 +40,9 @@ export function ChangeCard({ datacenters, accepted, onAccepted }: Props): JSX.El
   const change = reconfigurationOf(datacenters);
   const isPending = change !== null && change.generation < accepted;
   const isRunning = change !== null && (isPending || change.phase !== "settled");
-  const link = workflowLinkOf(change);
+  const link = workflowLinkOf(
+    change ?? datacenters.find((each) => each.isCoordinator)?.own ?? null,
+  );
   const actions = (
     <>
       {link !== null && (

@@ -35,7 +35,11 @@ export function DatacentersScreen({ route }: { readonly route: Route }): JSX.Ele
         {data === undefined &&
           (error === null ? <Empty>Loading…</Empty> : <ErrorNotice error={error} />)}
         {data !== undefined && (
-          <Empty>This datacenter is in no cluster yet. Add it from the console of a member.</Empty>
+          <Empty>
+            {data.cluster.replica.status === "removed"
+              ? "To add this datacenter again, empty its store, and use the console of a member."
+              : "This datacenter is in no cluster yet. Add it from the console of a member."}
+          </Empty>
         )}
       </>
     );

@@ -82,9 +82,7 @@ export function coordinatorProblemOf(datacenters: readonly Datacenter[]): string
 }
 
 /** The address comes from another datacenter's settings, so any other scheme is dropped. */
-export function workflowLinkOf(
-  reconfiguration: Pick<ReconfigurationView, "workflowUrl"> | null,
-): string | null {
-  const url = reconfiguration?.workflowUrl ?? "";
+export function workflowLinkOf(report: Pick<OwnView, "workflowUrl"> | null): string | null {
+  const url = report?.workflowUrl ?? "";
   return /^https?:\/\//i.test(url) ? url : null;
 }
