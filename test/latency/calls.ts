@@ -24,8 +24,11 @@ async function drain(iterator): Promise<void> {
 }
 
 export function clientCalls(scene: Scene, { connect }: Clients, home: number): Calls {
-  const call = timer(scene);
-  const options = { readFromLearners: true, keepAlive: true };
+  // A write keeps the voter's connection open. A request of `keepAlive` might occupy it just when
+  // the measured call begins.
+  const call = (work, prepare = (_key: string) => undefined) =>
+    timer(scene)(work, (key) => client.put("connected", "v").then(() => prepare(key)));
+  const options = { readFromLearners: true };
   const client = connect(home, options);
   const scoped = connect(home, { token: PREFIX_TOKEN });
   const put = (key) => client.put(key, "v");
