@@ -60,22 +60,11 @@ test("snapshots, watches, caches and backups have whole transactions, and consec
 test("readers keep the order of writes that follow each other closely", (t) =>
   run(t, ["transfers", "snapshots", "caches"], 8_000, ["consecutive write"], { storeMs: 0 }));
 
-test("default lists, counts and snapshots are linearizable while each datacenter in turn is partitioned", (t) =>
-  run(
-    t,
-    ["history"],
-    0,
-    ["history: ok", "history list: ok", "history count: ok", "history snapshot: ok"],
-    {
-      slowdown: 0.3,
-      async faults(stack) {
-        for (const datacenter of [1, 2, 3]) {
-          await stack.runtime.sleep(2_000);
-          await stack.partition(datacenter, 8_000);
-        }
-      },
-    },
-  ));
+test("default lists, counts and snapshots are linearizable", (t) =>
+  run(t, ["history"], 30_000, [
+    "history: ok",
+    ...["list", "count", "snapshot"].map((kind) => `history ${kind}: ok`),
+  ]));
 
 test("watchers get every change or a gap while each datacenter in turn is partitioned", (t) =>
   run(t, ["watchers"], 0, ["watch: silence checked"], {

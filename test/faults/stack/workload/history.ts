@@ -13,12 +13,12 @@ import { type Actor, attempt, insist, shortTimeout, type Work } from "./work.ts"
 const KINDS = {
   get: 20,
   weakGet: 5,
-  list: 4,
-  count: 6,
-  snapshot: 3,
-  put: 18,
+  list: 10,
+  count: 8,
+  snapshot: 10,
+  put: 10,
   putIfAbsent: 6,
-  delete: 8,
+  delete: 4,
   cas: 8,
   add: 8,
   addWithin: 4,
@@ -111,25 +111,29 @@ async function callOnce(work: Work, client: Client, recorder: Recorder): Promise
   const options = shortTimeout(work, 0.1);
   const first = ({ results }: ProposalAnswer) => results[0] as Result;
   const written = ({ version }: { version: number }) => ({ ok: true, version });
+  const put = () =>
+    recorder.write({ kind: "set", key, value }, client.put(key, value, options).then(written));
+  const remove = () =>
+    recorder.write({ kind: "delete", key }, client.delete(key, options).then(written));
   switch (kind) {
     case "get":
       return void (await attempt(
         recorder.get(client, `${prefix}${rng.pick([...REGISTERS, ...COUNTERS])}`),
       ));
-    case "weakGet":
     case "list":
     case "count":
     case "snapshot":
+      // A stale read shows best right after a write at another datacenter.
+      await (rng.chance(0.5) ? put() : remove());
+      return compoundCalls[kind]({ work, client: work.client(), recorder, key, value });
+    case "weakGet":
     case "update":
     case "reserve":
       return compoundCalls[kind]({ work, client, recorder, key, value });
     case "put":
-      return recorder.write(
-        { kind: "set", key, value },
-        client.put(key, value, options).then(written),
-      );
+      return put();
     case "delete":
-      return recorder.write({ kind: "delete", key }, client.delete(key, options).then(written));
+      return remove();
     case "putIfAbsent":
       return recorder.write(
         { kind: "checkAndSet", key, expectOneOf: [null], newValue: value },
@@ -217,8 +221,8 @@ const compoundCalls = {
   snapshot: (call: Compound) =>
     readEach(call, "snapshot", async (prefix) => (await call.client.snapshot({ prefix })).entries),
   /** No key is a prefix of another, so its count is equivalent to a check that it exists. */
-  async count({ work, client, recorder }: Compound): Promise<void> {
-    const key = `${work.prefix}${work.rng.pick([...REGISTERS, ...COUNTERS])}`;
+  async count({ work, client, recorder, key: written }: Compound): Promise<void> {
+    const key = work.rng.chance(0.8) ? written : `${work.prefix}${work.rng.pick(COUNTERS)}`;
     const startNs = recorder.nowNs();
     const tried = await attempt(client.count({ prefix: key }));
     work.stack.count(`history count: ${tried.status}`);
