@@ -21,8 +21,10 @@ export async function closeOldBuckets(
 ): Promise<void> {
   const link = currentLink(ctx);
   const self = ctx.identity.replica?.self;
-  if (link === null || self === undefined || !permits(ctx, "closeBuckets")) return;
+  if (link === null || self === undefined || !permits(ctx, "execute")) return;
+  // A replica that has just started may not propose yet, but its first responses need the time.
   const closed = await closedHours.refresh();
+  if (!permits(ctx, "closeBuckets")) return;
   const place = link.voters.indexOf(self);
   if (
     place < 0 ||
