@@ -3,6 +3,7 @@
  * only for display and for URLs.
  */
 import { fromWire, textOf, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
 
 /** Characters that would be invisible, or would reorder the text around them. */
 const HIDDEN = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\u200b\ufeff]/gu;
@@ -88,6 +89,16 @@ export function binaryOf(bytes: WireBytes): string {
 
 export function fromBinary(binary: string): WireBytes {
   return toWire(Uint8Array.from(binary, (character) => character.charCodeAt(0)));
+}
+
+/** Why no key can have this name, or null. The API's refusal would name a field of the request. */
+export function keySizeError(key: WireBytes): Error | null {
+  const bytes = fromWire(key).length;
+  return bytes > fixedLimits.keyBytesMax
+    ? new Error(
+        `the name has ${bytes} bytes, and a key has at most ${fixedLimits.keyBytesMax}: choose a shorter one`,
+      )
+    : null;
 }
 
 export function startsWith(bytes: WireBytes, prefix: WireBytes): boolean {

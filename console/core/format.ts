@@ -4,6 +4,13 @@ import { formatBytes, formatCount, plural } from "../../lib/health/format.ts";
 
 export { formatBytes, formatCount, plural };
 
+/** "Moved 3 keys". A retry can count only the keys that the interrupted attempt left. */
+export function formatKeysDone(participle: string, count: number, isRetry: boolean): string {
+  if (isRetry && count === 0)
+    return `The interrupted attempt left no key to be ${participle.toLowerCase()}`;
+  return `${participle} ${isRetry ? "the remaining " : ""}${plural(count, "key")}`;
+}
+
 export function formatDuration(ms: number): string {
   if (ms < 1_000) return `${formatCount(ms)} ms`;
   const seconds = Math.round(ms / 1_000);

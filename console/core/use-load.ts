@@ -1,6 +1,7 @@
 /** Loads the data of a view, once or periodically. */
-import { useEffect, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 import { isTokenRefused } from "./session.ts";
+import { TokenRefusalContext } from "./token-refusal.ts";
 
 export type Loaded<T> = {
   /**
@@ -10,6 +11,7 @@ export type Loaded<T> = {
   readonly data: T | undefined;
   /** Why the last attempt failed; null if it succeeded. */
   readonly error: unknown;
+  /** Does nothing once the token was refused. */
   reload(): void;
 };
 type State<T> = {
@@ -31,6 +33,7 @@ export function useLoad<T>(
   const identity = JSON.stringify(inputs);
   const [state, setState] = useState<State<T>>({ identity, data: undefined, error: null });
   const [reloads, setReloads] = useState(0);
+  const onRefused = useContext(TokenRefusalContext);
   useEffect(() => {
     const controller = new AbortController();
     const { signal } = controller;
@@ -46,7 +49,7 @@ export function useLoad<T>(
             data: last.identity === identity ? last.data : undefined,
             error,
           }));
-        if (isTokenRefused(error)) return;
+        if (isTokenRefused(error)) return onRefused();
       }
       if (everyMs !== undefined && !signal.aborted) timer = setTimeout(runWhenVisible, everyMs);
     };
@@ -62,5 +65,8 @@ export function useLoad<T>(
     };
   }, [identity, everyMs, reloads]);
   const { data, error } = state.identity === identity ? state : { data: undefined, error: null };
-  return { data, error, reload: () => setReloads((count) => count + 1) };
+  const reload = (): void => {
+    if (!isTokenRefused(error)) setReloads((count) => count + 1);
+  };
+  return { data, error, reload };
 }

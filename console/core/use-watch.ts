@@ -2,9 +2,10 @@
  * The event stream of this tab. Browsers allow six connections to a host for all tabs together. So
  * a screen uses this hook at most once, and the stream is closed while the tab is hidden.
  */
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import type { WatchEvent, WatchOptions } from "../../epoxy-client/src/client.ts";
 import { isTokenRefused, useSession } from "./session.ts";
+import { TokenRefusalContext } from "./token-refusal.ts";
 
 export type WatchState = { readonly isLive: boolean; readonly error: unknown };
 
@@ -24,6 +25,7 @@ export function useWatch(
 ): WatchState {
   const { client } = useSession();
   const [state, setState] = useState<WatchState>({ isLive: false, error: null });
+  const onRefused = useContext(TokenRefusalContext);
   const listener = useRef(onEvent);
   listener.current = onEvent;
   const { isHidden, restores } = usePageState();
@@ -43,7 +45,7 @@ export function useWatch(
           }
         } catch (error) {
           if (!signal.aborted) setState({ isLive: false, error });
-          if (isTokenRefused(error)) return;
+          if (isTokenRefused(error)) return onRefused();
         }
         await new Promise((resolve) => setTimeout(resolve, REOPEN_MS));
       }

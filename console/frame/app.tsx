@@ -1,8 +1,15 @@
 /** Opens the session, and shows the sign-in form until the server accepts it. */
 import type { JSX } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useCallback, useEffect, useMemo, useState } from "preact/hooks";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { openConsoleSession, SessionContext, storedToken, storeToken } from "../core/session.ts";
+import {
+  openConsoleSession,
+  type Session,
+  SessionContext,
+  storedToken,
+  storeToken,
+} from "../core/session.ts";
+import { TokenRefusalContext, withoutActions } from "../core/token-refusal.ts";
 import { useLoad } from "../core/use-load.ts";
 import { ErrorNotice } from "../ui/notice.tsx";
 import { Frame } from "./frame.tsx";
@@ -20,9 +27,7 @@ export function App(): JSX.Element | null {
     return <SignIn error={error} hasToken={token !== null} onToken={changeToken} />;
   if (session !== undefined)
     return (
-      <SessionContext.Provider value={session}>
-        <Frame onSignOut={token === null ? null : () => changeToken(null)} />
-      </SessionContext.Provider>
+      <SignedIn session={session} onSignOut={token === null ? null : () => changeToken(null)} />
     );
   if (error === null) return null;
   return (
@@ -33,5 +38,23 @@ export function App(): JSX.Element | null {
         Retry
       </button>
     </main>
+  );
+}
+
+type SignedInProps = { readonly session: Session; readonly onSignOut: (() => void) | null };
+
+function SignedIn({ session, onSignOut }: SignedInProps): JSX.Element {
+  const [isRefused, setRefused] = useState(false);
+  const refuse = useCallback(() => setRefused(true), []);
+  const current = useMemo(
+    () => (isRefused ? withoutActions(session) : session),
+    [session, isRefused],
+  );
+  return (
+    <TokenRefusalContext.Provider value={refuse}>
+      <SessionContext.Provider value={current}>
+        <Frame onSignOut={onSignOut} />
+      </SessionContext.Provider>
+    </TokenRefusalContext.Provider>
   );
 }

@@ -72,7 +72,8 @@ export function Dialog({
       ref={element}
       class={isWide ? "wide" : undefined}
       aria-labelledby={titleId}
-      onCancel={close}
+      // The `cancel` event of a file picker bubbles.
+      onCancel={(event) => event.target === element.current && close()}
     >
       <form onSubmit={handleSubmit} onKeyDown={ignoreRepeat}>
         <h2 id={titleId}>{title}</h2>

@@ -7,10 +7,12 @@ import { useState } from "preact/hooks";
 import {
   applyMove,
   isRefused,
+  MoveConflict,
   type MoveReport,
   previewMove,
   skippedCount,
 } from "../../epoxy-client/src/bulk/move.ts";
+import type { Mover } from "../../epoxy-client/src/bulk/move-pages.ts";
 import { type Move, type SkipReason, skipReasons } from "../../epoxy-client/src/bulk/move-plan.ts";
 import {
   type KeyWarning,
@@ -20,25 +22,28 @@ import {
 } from "../../epoxy-client/src/bulk/move-warnings.ts";
 import { refuseSplitName } from "../../epoxy-client/src/bulk/split-name.ts";
 import type { WireBytes } from "../../epoxy-client/src/core/bytes.ts";
-import { binaryOf, hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
-import { formatCount, plural } from "../core/format.ts";
+import { hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
+import { formatCount, formatKeysDone, plural } from "../core/format.ts";
 import { hrefOf } from "../core/router.ts";
 import { useSession } from "../core/session.ts";
 import { useAction } from "../core/use-action.ts";
 import { useCloseSignal } from "../core/use-close-signal.ts";
 import { Dialog } from "./dialog.tsx";
-import { Notice } from "./notice.tsx";
+import { KeyNames } from "./key-names.tsx";
+import { LocksWarning } from "./lock-warning.tsx";
+import { type Approval, createApproval } from "./move-approval.ts";
+import { Notice, type Tone } from "./notice.tsx";
 import { useSplitName } from "./split-name.tsx";
 
 type Props = {
   readonly from: WireBytes;
   readonly isPrefix: boolean;
   onClose(): void;
-  onDone(message: ComponentChildren): void;
+  onDone(message: ComponentChildren, tone?: Tone): void;
 };
 type Fields = Pick<Move, "isCopy" | "ifExists" | "includesLeased"> & { readonly to: string };
 
-type Previewed = MoveReport & { readonly leavesContents: boolean };
+type Previewed = MoveReport & { readonly leavesContents: boolean; readonly approval: Approval };
 
 const IF_EXISTS = { refuse: "Change nothing", skip: "Skip that key", overwrite: "Overwrite it" };
 
@@ -56,36 +61,25 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
   const [preview, setPreview] = useState<Previewed | null>(null);
   const [result, setResult] = useState<MoveReport | null>(null);
   const [keysSeen, setKeysSeen] = useState(0);
-  const { isBusy, error, run } = useAction();
+  const { isBusy, isRetry, error, run } = useAction();
   const { allowsSplitName, errorNotice } = useSplitName(error);
   const move = { ...fields, from, isPrefix };
-  const [verb, doing, did] = fields.isCopy
-    ? ["Copy", "Copying", "Copied"]
-    : ["Move", "Moving", "Moved"];
+  const [verb, doing] = fields.isCopy ? ["Copy", "Copying"] : ["Move", "Moving"];
   const onPage = (report: MoveReport): void => setKeysSeen(report.done + skippedCount(report));
-  const summaryOf = ({ done }: MoveReport) => (
-    <>
-      {did} {plural(done, "key")} to{" "}
-      <a
-        class="bytes"
-        href={isPrefix ? hrefOf("keys", { prefix: move.to }) : hrefOf("key", { key: move.to })}
-      >
-        {labelOf(move.to, 100)}
-      </a>
-      .
-    </>
+  const summaryOf = (report: MoveReport) => (
+    <Summary move={move} report={report} isRetry={isRetry} />
   );
   const proceed = async (): Promise<void> => {
     setKeysSeen(0);
     if (!may("write", move.to)) throw new Error("this token may not write the destination");
     if (isPrefix && !allowsSplitName) await refuseSplitName(client, from, signal);
     const mover = { client, move, signal };
-    if (preview === null)
-      return setPreview({
-        ...(await previewMove(mover, onPage)),
-        leavesContents: await leavesContents(mover),
-      });
-    const report = await applyMove(mover, preview, onPage);
+    if (preview === null) return setPreview(await previewOf(mover, onPage));
+    const approved = { ...mover, isApproved: preview.approval.covers };
+    const report = await applyMove(approved, preview, onPage).catch((failure: unknown) => {
+      if (failure instanceof MoveConflict) setPreview(null);
+      throw failure;
+    });
     if (skippedCount(report) + report.added === 0) onDone(summaryOf(report));
     else setResult(report);
   };
@@ -111,6 +105,7 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
   const stop = (): void =>
     onDone(
       `Stopped after at least ${plural(keysSeen, "key")}. A request in flight may still be applied.`,
+      "warning",
     );
   return (
     <Dialog
@@ -136,6 +131,34 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
         <p>It is safe to start again, which continues with the keys that are left.</p>
       )}
     </Dialog>
+  );
+}
+
+async function previewOf(mover: Mover, onPage: (report: MoveReport) => void): Promise<Previewed> {
+  const approval = createApproval(mover.move);
+  const report = await previewMove(mover, (soFar, steps) => {
+    for (const step of steps) approval.add(step);
+    onPage(soFar);
+  });
+  return { ...report, approval, leavesContents: await leavesContents(mover) };
+}
+
+type SummaryProps = { readonly move: Move; readonly report: MoveReport; readonly isRetry: boolean };
+
+function Summary({ move: { to, isCopy, isPrefix }, report, isRetry }: SummaryProps): JSX.Element {
+  const { done, overwritten } = report;
+  return (
+    <>
+      {/* A copy also counts the keys that it finds at their destinations. */}
+      {formatKeysDone(isCopy ? "Copied" : "Moved", done, isRetry && !isCopy)} to{" "}
+      <a
+        class="bytes"
+        href={isPrefix ? hrefOf("keys", { prefix: to }) : hrefOf("key", { key: to })}
+      >
+        {labelOf(to, 100)}
+      </a>
+      .{overwritten > 0 && ` Overwrote ${plural(overwritten, "existing key")}.`}
+    </>
   );
 }
 
@@ -213,6 +236,7 @@ function Preview({
           <strong> {plural(overwritten, "existing key")} will be overwritten.</strong>
         )}
       </Notice>
+      <LocksWarning locks={report.approval.locks} />
       {done + skippedCount(report) === 0 && (
         <Notice tone="warning">
           {move.isPrefix
@@ -247,12 +271,7 @@ function Skipped({ report: { skipped, added } }: { readonly report: MoveReport }
       {Object.entries(skipped).map(([reason, { count, keys }]) => (
         <Notice key={reason} tone="warning">
           {plural(count, "key")} skipped: {skipReasons[reason as SkipReason]}.
-          {keys.map((key) => (
-            <p key={binaryOf(key)} class="bytes">
-              {labelOf(key, 100)}
-            </p>
-          ))}
-          {count > keys.length && <p>and {formatCount(count - keys.length)} more</p>}
+          <KeyNames count={count} keys={keys} />
         </Notice>
       ))}
       {added > 0 && (

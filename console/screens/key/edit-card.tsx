@@ -75,8 +75,10 @@ export function EditCard({ live, draft, onChange }: Props): JSX.Element {
         <WriteDialog
           live={live}
           base={base}
+          reviewed={draft.conflict}
           value={reviewed}
           verb="Save"
+          onConflict={(conflict) => onChange({ ...draft, conflict })}
           onClose={() => setReviewed(null)}
           onWritten={close}
         />

@@ -5,7 +5,7 @@ import { fromWire } from "../../../epoxy-client/src/core/bytes.ts";
 import { consulValueOf } from "../../../lib/input/consul-entries.ts";
 import { formatBytes } from "../../core/format.ts";
 import { hrefOf } from "../../core/router.ts";
-import { useSession } from "../../core/session.ts";
+import { isTokenRefused, useSession } from "../../core/session.ts";
 import { ConsulFacts } from "../../ui/consul.tsx";
 import { Badge } from "../../ui/notice.tsx";
 import { TtlFact } from "./ttl-fact.tsx";
@@ -24,6 +24,7 @@ export function Facts({
   const { value, version, lease } = state;
   const size = useMemo(() => (value === null ? "–" : formatBytes(fromWire(value).length)), [value]);
   const consul = useMemo(() => consulValueOf(value), [value]);
+  const fallback = isTokenRefused(live.watch.error) ? "Stopped" : "Polling";
   const leaseText = <span class="bytes">{lease}</span>;
   return (
     <dl class="facts">
@@ -55,7 +56,7 @@ export function Facts({
           {live.watch.isLive ? (
             <Badge tone="good">Live</Badge>
           ) : (
-            <Badge tone="neutral">{live.watch.error === null ? "Connecting" : "Polling"}</Badge>
+            <Badge tone="neutral">{live.watch.error === null ? "Connecting" : fallback}</Badge>
           )}{" "}
           {hasDraft && <Badge tone="warning">Unsaved draft</Badge>}
         </dd>

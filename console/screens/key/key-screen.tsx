@@ -3,13 +3,13 @@ import "./key.css";
 import type { ComponentChildren, JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
-import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
+import { binaryOf, fromBinary, keySizeError, labelOf } from "../../core/bytes.ts";
 import { hrefOf, type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
 import { Empty, PageHeader, Tabs } from "../../ui/layout.tsx";
 import { MoveDialog } from "../../ui/move-dialog.tsx";
-import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import { ErrorNotice, Notice, type Tone } from "../../ui/notice.tsx";
 import { CurlDialog } from "./curl-dialog.tsx";
 import { DatacentersTab } from "./datacenters-tab.tsx";
 import { EditCard } from "./edit-card.tsx";
@@ -40,6 +40,14 @@ export function KeyScreen({ route }: { readonly route: Route }): JSX.Element {
         Your token may not read this key.
       </PageHeader>
     );
+  const sizeError = keySizeError(name);
+  if (sizeError !== null)
+    return (
+      <>
+        <PageHeader title="Key" />
+        <ErrorNotice error={sizeError} />
+      </>
+    );
   return <OneKey key={binaryOf(name)} name={name} route={route} />;
 }
 
@@ -58,9 +66,9 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
     isCurrent: id === tab,
   }));
   const close = (): void => setDialog(null);
-  const finishMove = (message: ComponentChildren): void => {
+  const finishMove = (message: ComponentChildren, tone: Tone = "good"): void => {
     close();
-    setMoved(message);
+    setMoved(<Notice tone={tone}>{message}</Notice>);
   };
   const edit = (): void => setDraft(draftOf(state as KeyState));
   const editButton = useRef<HTMLButtonElement>(null);
@@ -101,7 +109,7 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
       />
       <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)} actions={actions} />
       <ErrorNotice error={live.error} />
-      {moved !== null && <Notice tone="good">{moved}</Notice>}
+      {moved}
       {state === undefined && live.error === null && <Empty>Loading…</Empty>}
       {state !== undefined && (
         <>

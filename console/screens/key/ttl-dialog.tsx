@@ -3,15 +3,14 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/client.ts";
 import { NothingHappened, OutcomeUnknown } from "../../../epoxy-client/src/core/errors.ts";
-import { isLock } from "../../../epoxy-client/src/history/is-lock.ts";
-import { mayBeHeld } from "../../../epoxy-client/src/kv/ttl.ts";
 import { parseDuration } from "../../../lib/input/time.ts";
-import { fixedLimits } from "../../../protocol/limits.ts";
+import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
 import { Dialog } from "../../ui/dialog.tsx";
+import { LockWarning } from "../../ui/lock-warning.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { KeyState } from "./use-key.ts";
 
@@ -71,12 +70,7 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
         Enter a duration such as 90s, 1.5h or 2 days. The TTL counts from now, and is at most 7
         days. The value is written again if the key still has version {version}.
       </p>
-      {(mayBeHeld(lease) || isLock({ key: name, value, lease })) && (
-        <Notice tone="warning">
-          This key may be a lock. Changing its TTL takes it from its holder, and it is then no
-          longer released when that holder fails.
-        </Notice>
-      )}
+      <LockWarning name={name} state={{ value, version, lease }} change="ttl" />
       {error instanceof NothingHappened && error.code === "preconditionFailed" ? (
         <Notice tone="bad">
           The key has changed since this dialog was opened, so nothing was written. Close it, and
@@ -95,6 +89,9 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
 /** A number without a unit is refused, since the wrong unit would delete the key early. */
 function ttlOf(text: string): number {
   const ttlMs = parseDuration(text);
-  if (ttlMs !== null && ttlMs <= fixedLimits.leaseTtlMsMax) return Math.round(ttlMs);
-  throw new Error("the TTL must be a duration with a unit, such as 90s or 1.5h, of at most 7 days");
+  if (ttlMs !== null && ttlMs >= defaultLimits.leaseTtlMsMin && ttlMs <= fixedLimits.leaseTtlMsMax)
+    return Math.round(ttlMs);
+  throw new Error(
+    "the TTL must be a duration with a unit, such as 90s or 1.5h, from 2 seconds to 7 days",
+  );
 }

@@ -12,12 +12,14 @@ import { type EditMode, modeFor, toEditable } from "./value-text.ts";
 export type Draft = {
   /** The state when editing began, which is the condition of the write. */
   readonly base: KeyState;
+  /** The state that the last conflict showed. The user merges with it, so it is the next condition. */
+  readonly conflict?: KeyState;
   readonly mode: EditMode;
   readonly text: string;
   readonly isEdited: boolean;
 };
 
-let kept: { readonly session: Session; readonly drafts: Map<string, Draft> } | null = null;
+let kept: { readonly client: Session["client"]; readonly drafts: Map<string, Draft> } | null = null;
 
 function confirmUnload(event: Event): void {
   if ([...(kept?.drafts.values() ?? [])].some(({ isEdited }) => isEdited)) event.preventDefault();
@@ -30,8 +32,8 @@ export function draftOf(base: KeyState): Draft {
 }
 
 export function useDraft(key: WireBytes): readonly [Draft | null, (draft: Draft | null) => void] {
-  const session = useSession();
-  if (kept?.session !== session) kept = { session, drafts: new Map() };
+  const { client } = useSession();
+  if (kept?.client !== client) kept = { client, drafts: new Map() };
   const { drafts } = kept;
   const [draft, setDraft] = useState(() => drafts.get(binaryOf(key)) ?? null);
   const change = (next: Draft | null): void => {

@@ -19,6 +19,7 @@ import { ConsulNote } from "../../ui/consul.tsx";
 import { Dialog } from "../../ui/dialog.tsx";
 import { Diff } from "../../ui/editor.tsx";
 import { LeaseWarning } from "../../ui/lease-warning.tsx";
+import { LockWarning } from "../../ui/lock-warning.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { KeyState, LiveKey } from "./use-key.ts";
 import { brokenJsonError, modeFor, toEditable } from "./value-text.ts";
@@ -28,6 +29,8 @@ type Props = {
   readonly live: LiveKey;
   /** Only the first one counts: a write never replaces a version that the user has not seen. */
   readonly base: KeyState;
+  /** A later state that a conflict has shown the user. It replaces `base` as the condition. */
+  readonly reviewed?: KeyState | undefined;
   /** Without the Consul gateway's header. null deletes the key. */
   readonly value: WireBytes | null;
   /**
@@ -37,6 +40,7 @@ type Props = {
   readonly past?: WireBytes;
   readonly verb: "Save" | "Restore" | "Delete";
   readonly valueLabel?: string;
+  onConflict?(current: KeyState): void;
   onClose(): void;
   onWritten(): void;
 };
@@ -47,14 +51,16 @@ export function WriteDialog({
   past,
   verb,
   valueLabel = "Your value",
+  reviewed,
+  onConflict,
   onClose,
   onWritten,
   ...given
 }: Props): JSX.Element {
   const [{ base, isConflict, hadLease }, setCondition] = useState({
-    base: given.base,
+    base: reviewed ?? given.base,
     isConflict: false,
-    hadLease: false,
+    hadLease: given.base.lease !== undefined,
   });
   const { isBusy, error, run } = useAction();
   const flags = flagsOf(base.value ?? given.base.value);
@@ -68,13 +74,13 @@ export function WriteDialog({
     const current = await live.write(base, stored);
     // The user may have gone back and typed more, which `onWritten` would discard.
     if (!isOpen.current) return;
-    if (current === null) onWritten();
-    else
-      setCondition({
-        base: current,
-        isConflict: true,
-        hadLease: hadLease || base.lease !== undefined,
-      });
+    if (current === null) return onWritten();
+    onConflict?.(current);
+    setCondition({
+      base: current,
+      isConflict: true,
+      hadLease: hadLease || base.lease !== undefined,
+    });
   };
   // After a conflict the same button overwrites, so it must not keep the focus.
   const conflict = useRef<HTMLDivElement>(null);
@@ -121,6 +127,7 @@ export function WriteDialog({
           <ConflictNotice current={base} />
         </div>
       )}
+      <LockWarning name={live.key} state={base} change={value === null ? "delete" : "write"} />
       {value !== null && base.lease === undefined && (
         <LeaseWarning
           name={live.key}

@@ -1,18 +1,25 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { consulLocksOf } from "../../../epoxy-client/src/bulk/move-pages.ts";
 import { refuseSplitName } from "../../../epoxy-client/src/bulk/split-name.ts";
+import type { WireBytes } from "../../../epoxy-client/src/client.ts";
+import { mayBeHeld } from "../../../epoxy-client/src/kv/ttl.ts";
 import { labelOf } from "../../core/bytes.ts";
-import { formatCount, plural } from "../../core/format.ts";
-import { useSession } from "../../core/session.ts";
+import { formatCount, formatKeysDone, plural } from "../../core/format.ts";
+import { hrefOf } from "../../core/router.ts";
+import { type Session, useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Dialog } from "../../ui/dialog.tsx";
-import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import { Locks, LocksWarning } from "../../ui/lock-warning.tsx";
+import { ErrorNotice, Notice, type Tone } from "../../ui/notice.tsx";
 import { useSplitName } from "../../ui/split-name.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
-type CountPage = { readonly count: number; readonly cursor: string | null };
+type Survey = { readonly count: number; readonly locks: Locks };
+
+const PROGRESS_EVERY_KEYS = 1_000;
 
 export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
   const session = useSession();
@@ -20,25 +27,21 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const [counted, setCounted] = useState(0);
   const [deleted, setDeleted] = useState(0);
   const [typed, setTyped] = useState("");
-  const { isBusy, error, run } = useAction();
+  const { isBusy, isRetry, error, run } = useAction();
   const { allowsSplitName, errorNotice } = useSplitName(error);
-  // Not `client.count`, which reports no progress.
-  const count = useLoad(async (signal) => {
-    let total = 0;
-    for (let cursor: string | null = ""; cursor !== null; ) {
-      const page: CountPage = await session.get(
-        "/v1/kv",
-        { prefix, cursor, countOnly: "true", read: "linearizable" },
-        signal,
-      );
-      total += page.count;
-      cursor = page.cursor;
-      setCounted(total);
-    }
-    return total;
-  }, []);
+  const { data: found, error: searchError } = useLoad(
+    (signal) => survey(session, prefix, signal, setCounted),
+    [],
+  );
   const name = labelOf(prefix);
-  const isConfirmed = (typed === name || typed === prefix) && (count.data ?? 0) > 0;
+  const isConfirmed = (typed === name || typed === prefix) && (found?.count ?? 0) > 0;
+  const finish = (text: string, tone: Tone): void =>
+    onDone(
+      <>
+        {text} <a href={hrefOf("keys", { prefix, show: "deleted" })}>Review or undelete them</a>
+      </>,
+      tone,
+    );
   const remove = async (): Promise<void> => {
     setDeleted(0);
     if (!allowsSplitName) await refuseSplitName(session.client, prefix, closed);
@@ -50,12 +53,16 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     });
     const kept =
       skipped === 0 ? "" : ` Kept ${plural(skipped, "key")} that other clients wrote meanwhile.`;
-    onDone(`Deleted ${plural(total, "key")}.${kept}`);
+    finish(
+      `${formatKeysDone("Deleted", total, isRetry)}.${kept}`,
+      skipped === 0 ? "good" : "warning",
+    );
   };
   const submit = { label: "Delete", isDanger: true, isDisabled: !isConfirmed || isBusy };
   const stop = (): void =>
-    onDone(
+    finish(
       `Stopped after at least ${plural(deleted, "key")}. A request in flight may still delete more.`,
+      "warning",
     );
   return (
     <Dialog
@@ -65,17 +72,18 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       onSubmit={() => isConfirmed && run(remove)}
       submit={submit}
     >
-      {count.error === null && (
-        <Notice tone={count.data ? "warning" : "neutral"}>
-          {count.data === undefined ? (
+      {searchError === null && (
+        <Notice tone={found?.count ? "warning" : "neutral"}>
+          {found === undefined ? (
             `Counting… ${plural(counted, "key")} so far`
           ) : (
-            <strong>{plural(count.data, "key")}</strong>
+            <strong>{plural(found.count, "key")}</strong>
           )}{" "}
           with the prefix <span class="bytes">{name}</span>
         </Notice>
       )}
-      <ErrorNotice error={count.error} />
+      <ErrorNotice error={searchError} />
+      {found !== undefined && <LocksWarning locks={found.locks} />}
       <p>
         All of them are deleted in every datacenter, including those in subfolders. The deletion is
         not atomic. They can be undeleted only for a while, so export them first to keep a copy.
@@ -95,9 +103,29 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
         />
       </label>
       {isBusy && (
-        <p role="status">Deleting… {`${formatCount(deleted)} of ${formatCount(counted)}`}</p>
+        <p role="status">
+          Deleting… {`${formatCount(deleted)} of ${formatCount(found?.count ?? 0)}`}
+        </p>
       )}
       {errorNotice}
     </Dialog>
   );
+}
+
+/** Counts the keys, and finds the locks among them without reading a value. */
+async function survey(
+  { client }: Session,
+  prefix: WireBytes,
+  signal: AbortSignal,
+  onProgress: (count: number) => void,
+): Promise<Survey> {
+  const hasConsulLock = await consulLocksOf({ client, move: { isPrefix: true }, signal }, [prefix]);
+  const locks = new Locks();
+  let count = 0;
+  const keys = client.listAll({ prefix, keysOnly: true, read: "linearizable", signal });
+  for await (const { key, lease } of keys) {
+    if (mayBeHeld(lease) || hasConsulLock(key)) locks.add(key);
+    if (++count % PROGRESS_EVERY_KEYS === 0) onProgress(count);
+  }
+  return { count, locks };
 }

@@ -11,8 +11,9 @@ import {
   obstacles,
   undeleteKey,
 } from "../../../epoxy-client/src/bulk/undelete.ts";
+import { areSame } from "../../../epoxy-client/src/core/bytes.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
-import { binaryOf, labelOf, lineOf } from "../../core/bytes.ts";
+import { binaryOf, fromBinary, labelOf, lineOf } from "../../core/bytes.ts";
 import { formatDateTime, plural } from "../../core/format.ts";
 import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
@@ -31,6 +32,7 @@ type Found = Omit<DeletedPage, "keys"> & {
 };
 
 const ROWS_TOGETHER = 100;
+const FOLDERS_MAX = 20;
 const PREVIEW_CHARACTERS_MAX = 200;
 
 export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
@@ -81,6 +83,7 @@ export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
       </div>
       <ErrorNotice error={error} />
       {found.purged !== 0 && <Notice tone="warning">{purgedWarning(found.purged)}</Notice>}
+      {prefix === "" && <Folders keys={found.keys} />}
       {keys.length === 0 && found.isComplete && <Empty>No key here is deleted.</Empty>}
       {keys.length > 0 && (
         <table class="stacked" aria-label="Deleted keys">
@@ -108,17 +111,47 @@ export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
   );
 }
 
+/** An undelete needs a prefix, so that it cannot bring back what other programs have deleted. */
+function Folders({ keys }: { readonly keys: readonly DeletedKey[] }): JSX.Element | null {
+  const { may } = useSession();
+  const names = new Set(keys.flatMap(({ key }) => /^[^/]*\//.exec(binaryOf(key)) ?? []));
+  const folders = [...names].map(fromBinary).filter((folder) => may("write", folder));
+  if (folders.length === 0) return null;
+  return (
+    <p class="actions">
+      To undelete many keys at once, open their folder:
+      {folders.slice(0, FOLDERS_MAX).map((prefix) => (
+        <a key={binaryOf(prefix)} class="bytes" href={hrefOf("keys", { prefix, show: "deleted" })}>
+          {labelOf(prefix, 60)}
+        </a>
+      ))}
+    </p>
+  );
+}
+
 function Row({ deleted }: { readonly deleted: DeletedKey }): JSX.Element {
   const { client, may } = useSession();
   const { key, atMs, value } = deleted;
   const [state, setState] = useState<DeletedKey["obstacle"] | "restored">(deleted.obstacle);
-  const { isBusy, error, run } = useAction();
+  const { isBusy, isRetry, error, run } = useAction();
   const preview = useMemo(
     () => (value === null ? "" : lineOf(withoutHeader(value), PREVIEW_CHARACTERS_MAX)),
     [value],
   );
-  const undelete = async (): Promise<void> =>
-    setState((await undeleteKey(client, deleted)) ?? "restored");
+  const undelete = async (): Promise<void> => {
+    const obstacle = await undeleteKey(client, deleted);
+    if (obstacle === "purged")
+      throw new Error(
+        "the key was not restored, since its tombstone was purged and the datacenters do not agree on the time: check their clocks, and try again",
+      );
+    // The change may be that of the interrupted attempt.
+    const current = obstacle === "changed" && isRetry ? await client.get(key) : null;
+    setState(
+      obstacle === null || (current !== null && areSame(current.value, value))
+        ? "restored"
+        : obstacle,
+    );
+  };
   return (
     <tr>
       <td>

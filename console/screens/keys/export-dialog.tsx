@@ -35,7 +35,10 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     const { keys, warnings } = await exportPrefix(client, { prefix, signal, onPage });
     const name = `${["epoxy", ...(labelOf(prefix, 80).match(/\w+/g) ?? [])].join("-")}.jsonl`;
     saveFile(new Blob(parts, { type: "application/jsonl" }), name);
-    onDone([`Exported ${plural(keys, "key")} to ${name}.`, ...warnings].join(" "));
+    onDone(
+      [`Exported ${plural(keys, "key")} to ${name}.`, ...warnings].join(" "),
+      warnings.length === 0 ? "good" : "warning",
+    );
   };
   const submit = { label: "Download", isDisabled: isBusy };
   return (

@@ -2,24 +2,27 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { createImportReader } from "../../../epoxy-client/src/bulk/import-reads.ts";
 import { fromWire, toShortWire } from "../../../epoxy-client/src/core/bytes.ts";
+import { isLock } from "../../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../../epoxy-client/src/kv/ttl.ts";
 import { entryFormats } from "../../../lib/input/entry-formats.ts";
 import { adviceAfter, type NamedKeys, writeEntries } from "../../../lib/input/import-writes.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
-import { binaryOf, labelOf } from "../../core/bytes.ts";
-import { formatBytes, formatCount, plural } from "../../core/format.ts";
+import { formatBytes, formatCount, formatKeysDone, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Dialog } from "../../ui/dialog.tsx";
+import { KeyNames } from "../../ui/key-names.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import { OtherFolder } from "./import-folder.tsx";
 import {
   ALLOW_INCOMPLETE,
   ALLOW_STALE,
   IMPORT_BYTES_MAX,
   type ImportOptions,
   type ImportPlan,
+  STRIP_PREFIX,
 } from "./import-plan.ts";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
@@ -32,7 +35,7 @@ type Fields = ImportOptions & {
 
 const PREVIEW_KEYS = 5;
 
-export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Element {
+export function ImportDialog({ prefix: folder, onClose, onDone }: PrefixDialogProps): JSX.Element {
   const { client } = useSession();
   const closed = useCloseSignal();
   const [fields, setFields] = useState<Fields>({
@@ -41,12 +44,14 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
     format: undefined,
     allowIncomplete: false,
     allowStale: false,
+    stripPrefix: "",
     prefix: "",
     overwrites: false,
   });
-  const { file, prefix, overwrites } = fields;
+  const { file, stripPrefix, prefix, overwrites } = fields;
+  const change = (changed: Partial<Fields>): void => setFields((last) => ({ ...last, ...changed }));
   const [done, setDone] = useState(0);
-  const { isBusy, error, run } = useAction();
+  const { isBusy, isRetry, error, run } = useAction();
   const plan = useImportPlan(fields);
   const entries = plan.data?.entries ?? [];
   const write = async (): Promise<void> => {
@@ -58,13 +63,14 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
       requestsMax: 1,
       toShortWire: (bytes) => toShortWire(fromWire(bytes)),
       mayBeHeld,
+      isLock,
       read: createImportReader(client, { prefix, keyCount: entries.length, signal: closed }),
       propose: async (commands) => (await client.propose(commands, { signal: closed })).results,
       put: (key, value, options) => client.put(key, value, { ...options, signal: closed }),
       onProgress: (counts) =>
         setDone(counts.written + counts.kept + counts.skipped.count + counts.expired),
     });
-    const summary = `Imported ${plural(written, "key")}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}${expired > 0 ? ` Left out ${plural(expired, "expired key")}.` : ""}`;
+    const summary = `${formatKeysDone("Imported", written, isRetry && !overwrites)}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}${expired > 0 ? ` Left out ${plural(expired, "expired key")}.` : ""}`;
     if (different.count + skipped.count === 0) onDone(summary);
     else
       onDone(
@@ -85,7 +91,8 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
       onClose={onClose}
       onStop={
         isBusy &&
-        (() => onDone(`Stopped after ${progress}. A request in flight may still write more.`))
+        (() =>
+          onDone(`Stopped after ${progress}. A request in flight may still write more.`, "warning"))
       }
       onSubmit={() => entries.length > 0 && run(write)}
       submit={submit}
@@ -93,18 +100,17 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
       <p class="muted">
         An export of Epoxy, Consul or etcd, plain or gzipped, with up to{" "}
         {formatBytes(IMPORT_BYTES_MAX)} of text. For more, use <code>epoxy import</code>. Keys get
-        the names that they have in the file, after the prefix if you give one.
+        the names that they have in the file, unless you remove or add a prefix.
       </p>
-      <ImportFields
-        fields={fields}
-        isDisabled={isBusy}
-        onChange={(change) => setFields((last) => ({ ...last, ...change }))}
-      />
+      <ImportFields fields={fields} isDisabled={isBusy} onChange={change} />
       {file !== undefined && plan.data === undefined && plan.error === null && (
         <p role="status">Checking the file…</p>
       )}
       <ErrorNotice error={plan.error} />
       {plan.data !== undefined && <Preview plan={plan.data} />}
+      {!isBusy && stripPrefix + prefix === "" && (
+        <OtherFolder folder={folder} entries={entries} onChange={change} />
+      )}
       {isBusy && <p role="status">Importing… {progress}</p>}
       <ErrorNotice error={error} />
       {error !== null && done > 0 && (
@@ -117,7 +123,15 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
 }
 
 /** Reads and checks the chosen file, and again whenever an option changes its entries. */
-function useImportPlan({ file, choice, format, allowIncomplete, allowStale, prefix }: Fields) {
+function useImportPlan({
+  file,
+  choice,
+  format,
+  allowIncomplete,
+  allowStale,
+  stripPrefix,
+  prefix,
+}: Fields) {
   const { may } = useSession();
   const read = async (signal: AbortSignal): Promise<ImportPlan | undefined> => {
     if (file === undefined) return undefined;
@@ -132,12 +146,13 @@ function useImportPlan({ file, choice, format, allowIncomplete, allowStale, pref
       format,
       allowIncomplete,
       allowStale,
+      stripPrefix,
       prefix,
       signal,
       mayWrite: (key) => may("write", key),
     });
   };
-  return useLoad(read, [choice, format, allowIncomplete, allowStale, prefix]);
+  return useLoad(read, [choice, format, allowIncomplete, allowStale, stripPrefix, prefix]);
 }
 
 function Different(named: NamedKeys): JSX.Element {
@@ -145,7 +160,7 @@ function Different(named: NamedKeys): JSX.Element {
     <>
       The file has another value for {plural(named.count, "key")}. To write the file's values,
       import it again with "Overwrite keys that exist".
-      <Keys {...named} />
+      <KeyNames {...named} />
     </>
   );
 }
@@ -153,22 +168,9 @@ function Different(named: NamedKeys): JSX.Element {
 function Skipped(named: NamedKeys): JSX.Element {
   return (
     <>
-      Skipped {plural(named.count, "key")}. A key is not overwritten while its lease has a holder,
-      or while it keeps changing.
-      <Keys {...named} />
-    </>
-  );
-}
-
-function Keys({ count, keys }: NamedKeys): JSX.Element {
-  return (
-    <>
-      {keys.map((key) => (
-        <p key={binaryOf(key)} class="bytes">
-          {labelOf(key, 100)}
-        </p>
-      ))}
-      {count > keys.length && <p>and {formatCount(count - keys.length)} more</p>}
+      Skipped {plural(named.count, "key")}. A key is not overwritten if it belongs to a lock, if its
+      lease has a holder, or if it keeps changing.
+      <KeyNames {...named} />
     </>
   );
 }
@@ -205,8 +207,19 @@ function ImportFields({ fields, isDisabled, onChange }: FieldsProps): JSX.Elemen
         </select>
       </label>
       <label class="field">
-        Prefix for all keys
+        {STRIP_PREFIX}
         <input
+          class="bytes"
+          autocomplete="off"
+          autocapitalize="off"
+          value={fields.stripPrefix}
+          onInput={(e) => onChange({ stripPrefix: e.currentTarget.value })}
+        />
+      </label>
+      <label class="field">
+        Prefix to add
+        <input
+          value={fields.prefix}
           class="bytes"
           autocomplete="off"
           autocapitalize="off"
@@ -245,14 +258,10 @@ function Preview({ plan: { entries, warnings } }: { readonly plan: ImportPlan })
         <strong>
           The file has {entries.length === 0 ? "no keys" : plural(entries.length, "key")} to import.
         </strong>
-        {entries.slice(0, PREVIEW_KEYS).map(({ key }) => (
-          <p key={binaryOf(key)} class="bytes">
-            {labelOf(key, 100)}
-          </p>
-        ))}
-        {entries.length > PREVIEW_KEYS && (
-          <p>and {formatCount(entries.length - PREVIEW_KEYS)} more</p>
-        )}
+        <KeyNames
+          count={entries.length}
+          keys={entries.slice(0, PREVIEW_KEYS).map(({ key }) => key)}
+        />
       </Notice>
       {warnings.map((warning) => (
         <Notice key={warning} tone="warning">

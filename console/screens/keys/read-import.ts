@@ -14,6 +14,7 @@ import {
   IMPORT_BYTES_MAX,
   type ImportOptions,
   type ImportPlan,
+  STRIP_PREFIX,
 } from "./import-plan.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
@@ -26,9 +27,13 @@ const SLICE_MS = 50;
 /** @throws InputError */
 export async function readImport(
   file: Blob,
-  { signal, mayWrite, allowStale, ...options }: Reading,
+  { signal, mayWrite, allowStale, stripPrefix, ...options }: Reading,
 ): Promise<ImportPlan> {
-  const decoder = new EntryDecoder({ limits: fixedLimits, ...options });
+  const decoder = new EntryDecoder({
+    limits: fixedLimits,
+    stripPrefix: stripPrefix || undefined,
+    ...options,
+  });
   const byKey = new Map<string, Entry>();
   let repeated = 0;
   try {
@@ -63,6 +68,7 @@ export async function readImport(
 function withoutFlags(message: string): string {
   return message
     .replace("give --allow-incomplete", `select "${ALLOW_INCOMPLETE}"`)
+    .replace("the prefix of --strip-prefix", `the "${STRIP_PREFIX}"`)
     .replace("--format gives", "you chose")
     .replace(
       /([Gg])ive --format/,

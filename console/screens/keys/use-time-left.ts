@@ -4,7 +4,7 @@
  */
 import { useRef } from "preact/hooks";
 import { formatDuration } from "../../core/format.ts";
-import { useSession } from "../../core/session.ts";
+import { isTokenRefused, useSession } from "../../core/session.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { readLease } from "../leases/read-lease.ts";
 
@@ -31,7 +31,7 @@ export function useTimeLeft(ids: readonly string[]): ReadonlyMap<string, string>
       // A token may read a lease only if it may read all of its keys.
       const leftMs = await readLease(session, id, { limit: 1 }, signal).then(
         (lease) => lease?.leftMs ?? 0,
-        () => null,
+        (error: unknown) => (isTokenRefused(error) ? Promise.reject(error) : null),
       );
       if (signal.aborted) break;
       const nowMs = performance.now();

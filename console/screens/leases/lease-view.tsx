@@ -36,11 +36,17 @@ export function LeaseView({ id, cursor }: Props): JSX.Element {
   const mayRevoke =
     session.may("write") || (hasAllKeys && lease.keys.every((key) => session.may("write", key)));
   const lock = hasAllKeys ? lockNameOf(lease.keys) : null;
+  // The lease no longer names its lock once it is revoked.
+  const [revokedLock, setRevokedLock] = useState<WireBytes | null>(null);
+  const revoke = (): void => {
+    setRevokedLock(lock);
+    setState("revoking");
+  };
   const actions = (
     <>
       <a href={hrefOf("leases")}>All leases</a>
       {isAlive && mayRevoke && (
-        <button type="button" class="danger" onClick={() => setState("revoking")}>
+        <button type="button" class="danger" onClick={revoke}>
           Revoke
         </button>
       )}
@@ -54,7 +60,14 @@ export function LeaseView({ id, cursor }: Props): JSX.Element {
       <ErrorNotice error={error} />
       {lease === undefined && error === null && <Empty>Loading…</Empty>}
       {state === "revoked" && (
-        <Notice tone="good">The lease was revoked, and its keys were deleted.</Notice>
+        <Notice tone="good">
+          The lease was revoked, and its keys were deleted.{" "}
+          {revokedLock !== null && (
+            <a href={hrefOf("leases", { lock: revokedLock })}>
+              See who holds <span class="bytes">{labelOf(revokedLock, 100)}</span>
+            </a>
+          )}
+        </Notice>
       )}
       {state !== "revoked" && lease === null && (
         <Notice tone="neutral">This lease has expired, was revoked, or was never granted.</Notice>

@@ -19,6 +19,8 @@ export type Mover = {
   readonly client: Pick<Client, "get" | "list" | "listAll" | "count" | "propose" | "raw">;
   readonly move: Move;
   readonly signal?: AbortSignal | undefined;
+  /** Whether the user has agreed to a step. By default, `move` alone decides. */
+  readonly isApproved?: (step: Step) => boolean;
 };
 type Reader = Pick<Mover, "signal"> & {
   readonly client: Pick<Client, "get" | "listAll" | "raw">;
@@ -102,6 +104,8 @@ export async function createPlanner(
     if (source === null) return [];
     const step = planStep(move, { source, to }, destination);
     if (isLocked(source.key) || isLocked(to)) return [{ ...step, outcome: "lock" }];
+    if (!isSkipped(step.outcome) && mover.isApproved?.(step) === false)
+      return [{ ...step, outcome: "unapproved" }];
     return [(await needsRestoredLease(step)) ? { ...step, outcome: "leaseEnded" } : step];
   };
   return async (pairs, rereads) => {
@@ -128,7 +132,9 @@ function createLeaseCheck({ client, signal }: Mover): (step: Step) => Promise<bo
   return async ({ source: { key, lease }, outcome, destinationLease }) => {
     if (lease === undefined || lease === destinationLease || isSkipped(outcome)) return false;
     clusterId ??= client
-      .raw(`/v1/kv?${queryOf({ prefix: key, keysOnly: "true", limit: "1" })}`, { signal })
+      .raw(`/v1/kv?${queryOf({ prefix: key, keysOnly: "true", limit: "1", read: "local" })}`, {
+        signal,
+      })
       .then(clusterIdOf);
     return (await clusterId)?.startsWith(lease.slice(0, clusterDigits)) === false;
   };

@@ -30,6 +30,7 @@ export const skipReasons = {
   leaseEnded: "the lease has ended, or is from before a restore",
   leaseFull: "the lease cannot take more keys",
   leaseForbidden: "the lease has keys that the token may not write",
+  unapproved: "the source or the destination was written after the preview",
   contended: "the source or the destination kept changing",
 } as const;
 export type SkipReason = keyof typeof skipReasons;

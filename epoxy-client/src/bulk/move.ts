@@ -165,6 +165,8 @@ async function writePage(
       pending.some(({ outcome }) => outcome === "exists")
     )
       throw conflict("a destination was written meanwhile");
+    if (isAtomic && pending.some(({ outcome }) => outcome === "unapproved"))
+      throw conflict("a key was written after the preview");
     settle(pending.filter(isUnchanged));
     pending = pending.filter((step) => !isUnchanged(step));
     if (pending.length === 0) return settled;

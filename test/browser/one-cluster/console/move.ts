@@ -109,7 +109,7 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
       join(folder, "keys.jsonl"),
     );
     await shown.sees("this token may not write its key port");
-    await shown.fill("Prefix for all keys", "team/");
+    await shown.fill("Prefix to add", "team/");
     await shown.sees("team/port", "dialog");
     await shown.confirm("Import 1 key", "Imported 1 key.");
     const { entries } = await client.list({ read: "linearizable" });
