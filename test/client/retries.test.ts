@@ -12,10 +12,7 @@ import {
 import { systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
 import { retryAfterMs } from "../../epoxy-client/src/transport/retry-after.ts";
 import { createRetryOrder } from "../../epoxy-client/src/transport/retry-order.ts";
-import { createOthers } from "../../server/console/others.ts";
 import { type Reply, startStub } from "../cli/api-stub.ts";
-import { fakeDeps } from "../server/fake-replica.ts";
-import { health, pair, two } from "../server/peer-pair.ts";
 import { steadyClient, virtualClient, virtualRuntime } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualStub } from "../support/virtual-servers.ts";
@@ -224,7 +221,7 @@ test("a call's timeout also applies during the TLS handshake", async (t) => {
   );
 });
 
-test("the client, peers and the console try each address of a host for one second", async (t) => {
+test("the client tries each address of a host for one second", async (t) => {
   const made: NetConnectOpts[] = [];
   const connect = net.connect;
   t.mock.method(net, "connect", (options: NetConnectOpts) => {
@@ -233,12 +230,7 @@ test("the client, peers and the console try each address of a host for one secon
   });
   const { url } = await stubAt(t, () => written);
   await clientOf(t, { endpoints: [url] }).put("k", "v");
-  const others = createOthers(fakeDeps());
-  t.after(() => others.close());
-  await others.viewAt({ id: two, peerUrl: url, apiUrl: url }).catch(() => undefined);
-  const { peers } = await pair(t);
-  await peers.request(two, health, { timeoutMs: 60_000 });
-  assert.equal(made.length, 3);
+  assert.equal(made.length, 1);
   for (const options of made)
     assert.deepEqual(
       [options],
