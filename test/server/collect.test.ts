@@ -127,11 +127,11 @@ test("a collect refuses bad parameters, and a replica that receives a snapshot r
     "cursor=!",
   ])
     assert.equal(await statusOf(query), 400, query);
-  assert.equal(await statusOf("entries=none&summary=true"), 200);
+  assert.equal(await statusOf("entries=none&summary=true&read=local"), 200);
   await cluster
     .process(1)
     .store.transact((tx) =>
       tx.put({ kind: "replica", id: "", record: { ...tx.get("replica", ""), epoch: 0 } }),
     );
-  assert.equal(await statusOf("entries=none&summary=true"), 503);
+  assert.equal(await statusOf("entries=none&summary=true&read=local"), 503);
 });
