@@ -13,6 +13,7 @@ import {
   type FullClient,
   textOf,
 } from "../epoxy-client/src/client.ts";
+import { keyBytesMax } from "../epoxy-client/src/locks/lock-keys.ts";
 import { hedgesAnyway } from "../epoxy-client/src/transport/hedging.ts";
 import { waitsForIssuerKeys } from "../epoxy-client/src/transport/transport.ts";
 import { unwrapped } from "../lib/input/unwrapped.ts";
@@ -120,9 +121,17 @@ export function withClient<Options = Record<string, unknown>>(
   };
 }
 
-/** @throws UsageError if `--base64` was given and the text is not base64 */
+/** @throws UsageError if the key is too long, or `--base64` was given and it is not base64 */
 export function parseKeyArgument(text: string, { base64 }: { readonly base64?: boolean }): Bytes {
-  if (base64 !== true) return text;
+  const key = base64 === true ? decodeKey(text) : text;
+  const length = Buffer.byteLength(key);
+  if (length <= keyBytesMax) return key;
+  throw new UsageError(
+    `the name has ${length} bytes, and a key has at most ${keyBytesMax}: choose a shorter one`,
+  );
+}
+
+function decodeKey(text: string): Buffer {
   const bytes = Buffer.from(text, "base64");
   // Buffer ignores characters that are not base64.
   if (bytes.toString("base64") === text) return bytes;
