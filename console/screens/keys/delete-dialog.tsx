@@ -85,13 +85,10 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       <ErrorNotice error={searchError} />
       {found !== undefined && <LocksWarning locks={found.locks} />}
       <p>
-        All of them are deleted in every datacenter, including those in subfolders. The deletion is
-        not atomic. They can be undeleted only for a while, so export them first to keep a copy.
+        The keys are deleted in every datacenter, including those in subfolders. The deletion is not
+        atomic. They can be undeleted only for a while, so export them first to keep a copy.
       </p>
-      <p>
-        Neither an undelete nor an import restores a key with a TTL or lease, and an export from the
-        console does not record its TTL. A backup does.
-      </p>
+      <p>An undelete does not restore a key with a TTL or lease. An export keeps the TTLs.</p>
       <label class="field">
         Type the prefix to confirm
         <input
