@@ -61,6 +61,15 @@ test("rejoin takes over the coordinator from the lost datacenter first", async (
   assert.deepEqual(requests, ["takeover", 'removeReplica {"id":1}', `addReplica ${member(1)}`]);
 });
 
+test("rejoin removes no member whose API address the coordinator would refuse", async (t) => {
+  const { run, loseDisk, serve, requests } = await recordingCluster(t);
+  await loseDisk(3);
+  await serve(3, { datacenter: { name: "dc-3", cluster: "test", apiUrl: "http://api-3.test/a" } });
+  const { stderr } = await run(2, "members", "rejoin", "dc-3");
+  assert.match(stderr, /nothing was changed: the API address/);
+  assert.deepEqual(requests, []);
+});
+
 test("if only the removal is accepted, it gives the command that completes the change", async (t) => {
   const { run, loseDisk, coordinator } = await recordingCluster(t);
   await loseDisk(3);

@@ -96,7 +96,9 @@ export async function queryMismatch(
 ): Promise<string | null> {
   try {
     const candidate = await others.candidateAt(member.peerUrl);
-    return mismatchOf(member, candidate, cluster) ?? (await apiAddressProblemOf(member, candidate));
+    const mismatch = mismatchOf(member, candidate, cluster);
+    if (mismatch !== null) return `${mismatch}. To give another name, cancel the change first`;
+    return await apiAddressProblemOf(member, candidate);
   } catch (error) {
     if (error instanceof PeerRefused && error.code === UNKNOWN_PATH) return null;
     throw error;
