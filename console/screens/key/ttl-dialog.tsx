@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/client.ts";
 import { NothingHappened, OutcomeUnknown } from "../../../epoxy-client/src/core/errors.ts";
 import { parseDuration } from "../../../lib/input/time.ts";
-import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
+import { fixedLimits } from "../../../protocol/limits.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
@@ -20,6 +20,9 @@ type Props = {
   readonly state: KeyState & { readonly value: WireBytes };
   onClose(): void;
 };
+
+/** As for `--ttl` of the command. */
+const TTL_MS_MIN = 2_000;
 
 export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
   const { client } = useSession();
@@ -89,7 +92,7 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
 /** A number without a unit is refused, since the wrong unit would delete the key early. */
 function ttlOf(text: string): number {
   const ttlMs = parseDuration(text);
-  if (ttlMs !== null && ttlMs >= defaultLimits.leaseTtlMsMin && ttlMs <= fixedLimits.leaseTtlMsMax)
+  if (ttlMs !== null && ttlMs >= TTL_MS_MIN && ttlMs <= fixedLimits.leaseTtlMsMax)
     return Math.round(ttlMs);
   throw new Error(
     "the TTL must be a duration with a unit, such as 90s or 1.5h, from 2 seconds to 7 days",
