@@ -3,10 +3,14 @@
  * not wait for a server's libraries.
  */
 import "./prepare-process.ts";
-import { whyUnreadable } from "../lib/input/unreadable.ts";
-import { exit } from "./exit.ts";
-import { note } from "./output.ts";
-import { run } from "./run.ts";
+
+// Static imports would be linked first, and Node 24 opens standard error when it links node:util.
+const [{ whyUnreadable }, { exit }, { note }, { run }] = await Promise.all([
+  import("../lib/input/unreadable.ts"),
+  import("./exit.ts"),
+  import("./output.ts"),
+  import("./run.ts"),
+]);
 
 // `epoxy list | head` closes the pipe early, which is not an error. A command that has started
 // processes handles SIGHUP and stops them, as when its terminal is closed.
