@@ -122,10 +122,12 @@ for (const options of ["--overwrite", "--split"])
     const { run, stored } = await importStage(t);
     const first = Array.from({ length: 64 }, (_, i) => [`a${i}`, DAY_MS]);
     const input = exportOf(0, { ...Object.fromEntries(first), late: HOUR_MS });
-    const laterMs = Date.now() + 2 * HOUR_MS;
+    const { now } = Date;
+    let aheadMs = 0;
+    t.mock.method(Date, "now", () => now() + aheadMs);
     const { stdout, stderr } = await run(`import - ${options}`, {
       input,
-      aroundPut: (send) => send().finally(() => t.mock.method(Date, "now", () => laterMs)),
+      aroundPut: (send) => send().finally(() => (aheadMs = 2 * HOUR_MS)),
     });
     assert.match(stderr, /1 key has expired since the export/);
     assert.deepEqual([stdout, await stored("late")], ["64 keys written\n", {}]);

@@ -58,7 +58,7 @@ test("a server that backs off closes the connections of single writes, multiplex
   await Promise.allSettled(Array.from({ length: 20 }, () => client.put("k", "refused")));
   for await (const _ of client.watch({ gapFirst: true })) break;
   await virtualClock.sleep(100);
-  assert.deepEqual([...seen].sort(), ["joined close", "kv close", "watch close"]);
+  assert.deepEqual([...seen].sort(), ["joined close", "proposals close", "watch close"]);
 });
 
 test("a cache leaves a server that backs off", async (t) => {

@@ -10,8 +10,7 @@ import type { TortureCluster } from "../../torture/cluster.ts";
 import { type Actor, attempt, eventually, type Work } from "../workload/work.ts";
 import { startEpoxy } from "./epoxy.ts";
 
-const HANDLER =
-  'echo "$EPOXY_WATCH_EVENT $EPOXY_WATCH_POSITION $EPOXY_WATCH_VERSION $(cat)" >> "$0"';
+const HANDLER = 'cat >> "$0"';
 
 export function watchHandler(cluster: TortureCluster): Actor {
   const apis = cluster.datacenters.flatMap((datacenter) => [
@@ -24,7 +23,7 @@ export function watchHandler(cluster: TortureCluster): Actor {
     const file = join(cluster.folder, "handled");
     writeFileSync(file, "");
     const over = new AbortController();
-    const watching = supervise(work, [...apis, "watch", "--key", key], file, over.signal);
+    const watching = supervise(work, [...apis, "watch", "--json", "--key", key], file, over.signal);
     const written = new Map<number, string>();
     for (let count = 0; await work.rest(500); count++) {
       const tried = await attempt(work.client().put(key, `$(${count})`));
@@ -41,28 +40,45 @@ export function watchHandler(cluster: TortureCluster): Actor {
       over.abort();
       await watching;
       let last = null;
-      for (const { event, version, value } of eventsIn(file)) {
+      for (const { event, version, value, isChange } of eventsIn(file)) {
         stack.count(`watch command: ${event}`);
-        if (event === "put" && last !== null && version !== last + 1)
+        if (event === "gap")
+          stack.violation("the command of a watch got a gap, not the key's state");
+        if (last !== null && !mayFollow(last, { version, isChange }))
           stack.violation(
-            `without a gap, the command of a watch ran for version ${last} of ${key} and then for ${version}`,
+            `the command of a watch ran for version ${last.version} of ${key} and then for ${version}`,
           );
         if (event === "put" && value !== (written.get(version) ?? value))
           stack.violation(
             `the command of a watch got ${value} as version ${version} of ${key}, which is ${written.get(version)}`,
           );
-        last = event === "put" ? version : null;
+        last = { version, isChange };
       }
     };
   };
+}
+
+/**
+ * The state that stands for a gap may repeat the last version, or skip some. It may be ahead of its
+ * position, so a watch that resumes from there repeats changes.
+ */
+function mayFollow(last, { version, isChange }): boolean {
+  if (!isChange) return version >= last.version;
+  return last.isChange ? version === last.version + 1 : version <= last.version + 1;
 }
 
 /** Leaves out a line that is still being written. */
 function eventsIn(file: string) {
   const lines = readFileSync(file, "utf8").split("\n").slice(0, -1);
   return lines
-    .map((line) => line.split(" "))
-    .map(([event, position, version, value]) => ({ event, position, version: +version, value }));
+    .map((line) => JSON.parse(line))
+    .map(({ event, id, data }) => ({
+      event,
+      position: id,
+      version: data?.version,
+      value: data?.value,
+      isChange: data?.instance !== undefined,
+    }));
 }
 
 async function supervise(
