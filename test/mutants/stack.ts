@@ -32,11 +32,11 @@ export const stack: readonly Mutant[] = [
     DEFAULTS,
   ),
   mutant(
-    "campaign: a default count is local",
+    "a default count is local",
     "epoxy-client/src/kv/lists.ts",
     'given.read ?? "linearizable"',
     'given.read ?? (countOnly ? "local" : "linearizable")',
-    DEFAULTS,
+    "client/list-defaults: fails over from a datacenter",
   ),
   mutant(
     "campaign: a default snapshot is local",
