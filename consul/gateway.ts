@@ -31,7 +31,9 @@ import { type Capacity, DEFAULT_CAPACITY } from "./rules/limits.ts";
 
 /** For the routes that carry no value. It also bounds the record of a session. */
 const BODY_BYTES_MAX = 4_096;
-/** Longer than the longest blocking query, and than the 120 s for which Consul keeps a connection. */
+/**
+ * Longer than the longest blocking query, and than the 120 s for which Consul keeps a connection.
+ */
 const IDLE_TIMEOUT_MS = 660_000;
 
 export type GatewayOptions = Pick<RouteDeps, "datacenter" | "node"> & {

@@ -19,8 +19,8 @@ export type ResponseBudget = {
    */
   assertRoom(bytes: number): void;
   /**
-   * Returns a function that adds bytes to what `response` holds until it is sent or aborted. It must
-   * be called before the bytes are serialized, in the same tick.
+   * Returns a function that adds bytes to what `response` holds until it is sent or aborted. It
+   * must be called before the bytes are serialized, in the same tick.
    * @throws EpoxyError overloaded for a read, and outcomeUnknown for the result of a write
    */
   reserve(response: ServerResponse): (bytes: number, isRead: boolean) => void;

@@ -26,7 +26,9 @@ export type Write = Pick<ProposeInput, "commands" | "idempotencyKey" | "timeoutM
   /** Asked before a refusal: whether the route lets this write pass nevertheless. */
   readonly isFree?: () => Promise<boolean>;
 };
-/** Replaces the estimate with the bytes that were really written, or keeps it if they are unknown. */
+/**
+ * Replaces the estimate with the bytes that were really written, or keeps it if they are unknown.
+ */
 type Settle = (bytes: number | "unknown") => void;
 
 type Bucket = {

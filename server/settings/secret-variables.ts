@@ -79,8 +79,8 @@ export function createSecretVariables(
 }
 
 /**
- * A variable takes the text of a token file. It keeps its quotes, which a client may send. If it has
- * only comments, it is one invalid token, since no token at all would open the API.
+ * A variable takes the text of a token file. It keeps its quotes, which a client may send. If it
+ * has only comments, it is one invalid token, since no token at all would open the API.
  */
 function tokenLinesOf(text = ""): string[] {
   const lines = text.split(/[\r\n]+/).filter((line) => line.trim() !== "");

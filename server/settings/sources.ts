@@ -65,8 +65,8 @@ export function candidatesOf(setting: Setting, { flags, environment, file }: Ori
 
 /**
  * The problem if another program's variable, such as TEMPORAL_ADDRESS, would override the config
- * file. Neither may win: the variable may be set by accident, or may be what the datacenter has used
- * all along.
+ * file. Neither may win: the variable may be set by accident, or may be what the datacenter has
+ * used all along.
  */
 export function foreignConflict(
   { setting, source, value, isForeign }: Candidate,

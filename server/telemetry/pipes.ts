@@ -11,7 +11,8 @@ export const isPipeOrSocket = (stats: Stats): boolean => stats.isFIFO() || stats
  * Opens a private, non-blocking descriptor for the pipe on standard output or error. The inherited
  * one shares its flags with other programs, whose writes to a full pipe would fail with O_NONBLOCK.
  *
- * @returns null if it is no pipe, there is no /proc, the pipe is another user's, or it has no reader
+ * @returns null if it is no pipe, there is no /proc, the pipe is another user's, or it has no
+ *   reader
  */
 export function reopenPipe(shared: 1 | 2): number | null {
   try {
@@ -33,7 +34,8 @@ export function nonBlockingDescriptor(shared: 1 | 2): () => number {
   // Node.js clears the shared flag when a process starts or exits, so each write sets it again.
   return () => {
     try {
-      // Node.js has no fcntl, but opening a socket sets the flag. It never closes a standard stream.
+      // Node.js has no fcntl, but opening a socket sets the flag. It never closes a standard
+      // stream.
       new Socket({ fd: shared, readable: false }).destroy();
     } catch {
       // Another stream of this process waits to write to the descriptor, and has set the flag.

@@ -1,4 +1,6 @@
-/** One datacenter is refused under a wrong name and address, joins, and is removed, in this order. */
+/**
+ * One datacenter is refused under a wrong name and address, joins, and is removed, in this order.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Connection, Client as TemporalClient } from "@temporalio/client";

@@ -1,4 +1,6 @@
-/** An undelete of a purged key needs the cluster's time, which a server must have from its start. */
+/**
+ * An undelete of a purged key needs the cluster's time, which a server must have from its start.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clientAt } from "../support/console-client.ts";

@@ -12,7 +12,9 @@ import { type EditMode, modeFor, toEditable } from "./value-text.ts";
 export type Draft = {
   /** The state when editing began, which is the condition of the write. */
   readonly base: KeyState;
-  /** The state that the last conflict showed. The user merges with it, so it is the next condition. */
+  /**
+   * The state that the last conflict showed. The user merges with it, so it is the next condition.
+   */
   readonly conflict?: KeyState;
   readonly mode: EditMode;
   readonly text: string;

@@ -12,7 +12,9 @@ const SYSTEM_BUNDLES = [
   "/etc/ssl/ca-bundle.pem",
   "/etc/ssl/cert.pem",
 ];
-/** The SQLSTATE with which pg_hba.conf refuses a connection, and the codes of a failed handshake. */
+/**
+ * The SQLSTATE with which pg_hba.conf refuses a connection, and the codes of a failed handshake.
+ */
 const REFUSED = /^(28000|EPROTO|ERR_SSL_\S+)$/;
 
 /**
