@@ -366,6 +366,14 @@ test("ifVersion: undefined is a TypeError, and nothing is sent", async (t) => {
   assert.deepEqual(seen, []);
 });
 
+test("checks: undefined is a TypeError, and nothing is sent", async (t) => {
+  const { client, seen } = await connect(t);
+  const txn = { checks: undefined, commands: [{ kind: "set", key: "k", value: "v" } as const] };
+  for (const call of [() => client.txn(txn), () => client.propose([{ kind: "txn", ...txn }])])
+    await assert.rejects(call, { name: "TypeError", message: /was given checks: undefined/ });
+  assert.deepEqual(seen, []);
+});
+
 test("of two clients that claim an absent key, one gets it", async (t) => {
   const { client } = await connect(t);
   for (const key of ["claim", "claim/1"]) {
