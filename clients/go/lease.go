@@ -19,6 +19,9 @@ type Lease struct {
 	end       context.CancelCauseFunc
 	inUse     context.Context // ends when the holder calls Revoke, also after Close
 	endUse    context.CancelFunc
+
+	revocations atomic.Int64 // the calls of Revoke
+	wasRevoked  atomic.Bool  // Revoke has proven that another client had revoked the lease
 }
 
 // Grant grants a lease with a TTL from 2 seconds to 7 days. The context bounds only the grant.
@@ -67,9 +70,17 @@ func (l *Lease) Revoke(ctx context.Context) error {
 	}
 	defer end()
 	l.end(ErrReleased)
+	l.revocations.Add(1)
 	done := make(chan error, 1)
 	l.client.cleanUp(func(ctx context.Context) {
-		_, err := l.client.do(ctx, leaseRequest(l.id, "revoke"))
+		r := leaseRequest(l.id, "revoke")
+		res, err := l.client.do(ctx, r)
+		// Another of our own requests may have ended the lease, or it may have expired since the call
+		// (spec/LEASES.md step 7b).
+		isProof := !r.unknown && l.revocations.Load() == 1 && l.untilLoss() > 0 && l.Err() == ErrReleased
+		if err == nil && isProof && res.Ended != nil && !*res.Ended {
+			l.wasRevoked.Store(true)
+		}
 		done <- err
 	})
 	select {

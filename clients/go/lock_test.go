@@ -203,6 +203,36 @@ func TestUnlockReportsALossAndFreesTheKey(t *testing.T) {
 	equal(t, must(c.Get(ctx, name)).Exists, false)
 }
 
+func TestUnlockReportsAnUnnoticedRevocation(t *testing.T) {
+	ctx, c, name := setUp(t)
+	lock := must(c.Lock(ctx, name, long))
+	must(c.call(ctx, leaseRequest(lock.ID(), "revoke")))
+	equal(t, errors.Is(lock.Unlock(ctx), ErrLost), true)
+}
+
+func TestUnlockThatEndsItsOwnLeaseIsNoLoss(t *testing.T) {
+	ctx, direct, name := setUp(t)
+	p := newProxy(t)
+	c := connect(t, patient, p.URL)
+	var lock *Lock
+	for _, fault := range []hook{
+		loseResponse,
+		func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+			lock.Unlock(ctx) // a second call overtakes the first
+			forward(w, r)
+		},
+		func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+			age(lock.Lease, time.Hour) // the lease expires while the request is in flight
+			must(direct.call(ctx, leaseRequest(lock.ID(), "revoke")))
+			forward(w, r)
+		},
+	} {
+		lock = must(c.Lock(ctx, name, long))
+		p.script("/revoke", fault)
+		equal(t, lock.Unlock(ctx), nil)
+	}
+}
+
 func TestSecondUnlockIsNoLoss(t *testing.T) {
 	ctx, c, name := setUp(t)
 	lock := must(c.Lock(ctx, name, long))

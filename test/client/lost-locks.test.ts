@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { describe, test } from "node:test";
 import { virtualAgent, virtualClient, virtualRuntime } from "../support/clients.ts";
+import { startFaultyProxy } from "../support/faulty-proxy.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { virtualNetwork } from "../support/virtual-network.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 const ttlMs = 3_600_000;
@@ -21,6 +24,7 @@ async function stage(t) {
   return {
     client: virtualClient(t, { endpoints: [urlOf(1)] }, parts),
     operator,
+    urlOf,
     block: (ms) => {
       blockedMs += ms;
     },
@@ -81,6 +85,76 @@ describe("lock", () => {
   test("returns after the client was closed", async (t) => {
     const { client } = await stage(t);
     assert.equal(await client.lock("job", { ttlMs }, () => client.close().then(() => 1)), 1);
+  });
+});
+
+describe("a revocation that finds the lease ended", () => {
+  /** The holder's requests go through `send`, which can delay or repeat a revocation. */
+  async function holderWith(t, send, { mayResend = false, ...options } = {}) {
+    const { urlOf, operator } = await stage(t);
+    const runtime = virtualRuntime(t);
+    const real = virtualAgent(runtime);
+    const dispatch = (request, progress) => {
+      const id = /leases\/(\w+)\/revoke/.exec(request.url)?.[1];
+      if (id === undefined) return real.dispatch(request, progress);
+      void send(() => operator.revokeLease(id)).then(() => real.dispatch(request, progress));
+      return () => {};
+    };
+    const parts = { runtime, agent: { ...real, dispatch, mayResend } };
+    return virtualClient(t, { endpoints: [urlOf(1), urlOf(2)], ...options }, parts);
+  }
+
+  for (const options of [{}, { ordered: true }, { limit: 2 }])
+    test(`is a loss before any read shows it, with ${JSON.stringify(options)}`, async (t) => {
+      const { client, operator } = await stage(t);
+      const work = async ({ lease, isValid }) => {
+        await operator.revokeLease(lease.id);
+        assert.ok(isValid());
+      };
+      await assert.rejects(client.lock("job", { ttlMs, ...options }, work), {
+        name: "AbortError",
+        why: "revoked",
+      });
+    });
+
+  test("is no loss in a retry after a lost response", async (t) => {
+    const { urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
+    const faults = ["loseResponse" as const];
+    proxy.fault = (request) => (request.endsWith("/revoke") && faults.pop()) || "none";
+    const client = virtualClient(t, { endpoints: [proxy.url] });
+    await (await client.elect("primary", "paris", { ttlMs })).release();
+    assert.equal(proxy.seen.filter((request) => request.endsWith("/revoke")).length, 2);
+  });
+
+  test("is no loss in a hedge", async (t) => {
+    let copies = 0;
+    const send = async (apply) => ++copies === 1 && apply().then(() => new Promise(() => {}));
+    const client = await holderWith(t, send, { hedge: "all" });
+    await (await client.elect("primary", "paris", { ttlMs })).release();
+    assert.equal(copies, 2);
+  });
+
+  test("is no loss if a browser may have resent it", async (t) => {
+    const client = await holderWith(t, (apply) => apply(), { mayResend: true });
+    assert.equal(await client.lock("job", { ttlMs }, () => "paid"), "paid");
+  });
+
+  test("is no loss if the lease has expired while the request was in flight", async (t) => {
+    const client = await holderWith(t, () => virtualClock.sleep(10_000), { timeoutMs: 60_000 });
+    assert.equal(await client.lock("job", { ttlMs: 2_000 }, () => "paid"), "paid");
+  });
+
+  test("is no loss if a second release has overtaken it", async (t) => {
+    const delaysMs = [0, 1_000];
+    const client = await holderWith(t, () => virtualClock.sleep(delaysMs.pop()));
+    const { release } = await client.elect("primary", "paris", { ttlMs });
+    await assert.doesNotReject(Promise.all([release(), release()]));
+  });
+
+  test("is no loss after the client was closed", async (t) => {
+    const client = await holderWith(t, (apply) => apply());
+    assert.equal(await client.lock("job", { ttlMs }, () => void client.close()), undefined);
   });
 });
 

@@ -151,6 +151,42 @@ def test_a_block_that_outlasts_its_lock_raises_and_frees_the_key(db, key, skip_t
     assert db.get(key) is None
 
 
+def test_the_release_reports_an_unnoticed_revocation(db, url, key, monkeypatch):
+    monkeypatch.setattr(_locks, "POLL_SECONDS", LONG)
+    with pytest.raises(LockLost, match="revoked"), db.lock(key, ttl=LONG) as lock:
+        fetch(url, f"/v1/leases/{lock.id}/revoke", {})
+
+
+def test_a_retried_release_is_no_loss(proxied, proxy, key):
+    with proxied.lock(key, ttl=LONG) as lock:
+        proxy.next[f"/v1/leases/{lock.id}/revoke"] = ["drop"]
+    assert lock.why == "ended" and len(proxy.seen("/revoke")) == 2
+
+
+def test_an_expiry_during_the_release_is_no_loss(proxied, proxy, url, key, skip_time):
+    def expire(request):
+        if request.route.endswith("/revoke"):
+            skip_time(LONG)
+            fetch(url, request.route, {})
+
+    proxy.always = expire
+    with proxied.lock(key, ttl=LONG) as lock:
+        pass
+    assert lock.why == "ended"
+
+
+def test_only_the_loss_of_a_plain_lease_is_logged(db, url, key, skip_time, caplog):
+    db.lease(LONG).revoke()
+    with db.lease(LONG) as revoked:
+        fetch(url, f"/v1/leases/{revoked.id}/revoke", {})
+    with pytest.raises(LockLost), db.lock(key, ttl=LONG), db.lease(LONG) as expired:
+        skip_time(LONG)
+    assert [(r.levelname, r.message) for r in caplog.records if r.name == "epoxy_kv"] == [
+        ("WARNING", f"the lease {revoked.id} was lost (revoked)"),
+        ("WARNING", f"the lease {expired.id} was lost (expiring)"),
+    ]
+
+
 def test_the_release_of_a_lost_leadership_raises(db, key, skip_time):
     leadership = db.elect(key, "me", ttl=LONG)
     skip_time(LONG)

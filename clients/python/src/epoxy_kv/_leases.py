@@ -1,7 +1,9 @@
 """Leases that renew themselves, and keys with a TTL (steps 10, 11 and 13)."""
 
 import asyncio
+import logging
 import threading
+from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from typing import Literal, Self
 
@@ -17,16 +19,25 @@ LOST_AFTER = 0.88
 
 Why = Literal["expiring", "revoked", "deleted", "replaced", "ended", "closed"]
 
+logger = logging.getLogger("epoxy_kv")
 
-async def revoke(transport: Transport, lease: str) -> bool:
-    """Returns whether the lease is known to have ended. Otherwise it expires by itself."""
+
+async def revoke(
+    transport: Transport, lease: str, on_missing: Callable[[], None] = lambda: None
+) -> bool:
+    """Returns whether the lease is known to have ended. Otherwise it expires by itself.
+
+    Calls `on_missing` if it had ended before, and not by an earlier attempt of this call.
+    """
     call = Call("lease", f"/v1/leases/{lease}/revoke", {}, "ended", cleanup=True)
     deadline = now() + transport.timeout
     try:
         async with transport.revocations:
-            await transport.send(call, deadline)
+            response = await transport.send(call, deadline)
     except EpoxyError:
         return False
+    if not response["ended"] and not call.duplicated:
+        on_missing()
     return True
 
 
@@ -195,10 +206,21 @@ class AsyncLease:
 
     def _end(self, why: Why) -> None:
         self._why = self.why or why
+        if self._why not in ("ended", "closed") and not self._lost.is_set():
+            self._log_loss()
         self._lost.set()
         self._lost_for_threads.set()
         self._transport.tasks.on_close.discard(self._on_close)
         self._task.cancel()
+
+    def _log_loss(self) -> None:
+        logger.warning("%s was lost (%s)", self._title, self._why)
+
+    def _on_missing(self) -> None:
+        # A lease that has expired since its release was not lost (spec/LEASES.md step 7b).
+        if self._why == "ended" and self._seconds_left() > 0:
+            self._why = "revoked"
+            self._log_loss()
 
     def _on_close(self) -> float:
         self._end("closed")
@@ -208,7 +230,7 @@ class AsyncLease:
         self._end("ended")
         self._given_up.set()
         if self._revocation is None:
-            work = revoke(self._transport, self.id)
+            work = revoke(self._transport, self.id, self._on_missing)
             self._revocation = self._transport.tasks.spawn(work, cleanup=True)
         return self._revocation
 

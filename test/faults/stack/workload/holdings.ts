@@ -8,6 +8,7 @@ import type {
   LockHandle,
   LockOptions,
 } from "../../../../epoxy-client/src/client.ts";
+import { isLossReason } from "../../../../epoxy-client/src/kv/leases.ts";
 import type { Stack } from "../stack.ts";
 
 export type Holdings = ReturnType<typeof createHoldings>;
@@ -43,7 +44,7 @@ export async function lockChecked(
     if (!ended.isValid && ended.signal.reason.why !== "closed")
       stack.violation(`lock returned as usual, though ${name} was lost`);
   } catch (error) {
-    if (ended === undefined || error !== ended.signal.reason) throw error;
+    if (ended === undefined || !isLossReason(error)) throw error;
     stack.count("lock: lost");
   }
 }
