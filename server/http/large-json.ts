@@ -13,6 +13,9 @@ import { COUNTED_BYTES_MIN } from "./response-budget.ts";
 /** A chunk ends with the value that reaches this size. */
 export const CHUNK_BYTES = 1024 * 1024;
 
+const CHARS_PER_BYTE_MAX = 6;
+const JSON_TYPE = "application/json; charset=utf-8";
+
 let lastTurn: Promise<void> = Promise.resolve();
 
 /**
@@ -46,11 +49,28 @@ export function jsonPayload(
   { responses }: Pick<Admission, "responses">,
   { body, dataBytes, isRead }: Omit<RouteResponse, "status">,
 ): unknown {
-  if (dataBytes < COUNTED_BYTES_MIN) return body();
-  responses.reserve(reply.raw)(dataBytes, isRead);
-  reply.type("application/json; charset=utf-8");
-  if (dataBytes <= CHUNK_BYTES) return Buffer.from(JSON.stringify(body()));
-  return Readable.from(jsonChunks(body()), { objectMode: false });
+  if (dataBytes < COUNTED_BYTES_MIN / CHARS_PER_BYTE_MAX) return body();
+  const reserve = responses.reserve(reply.raw);
+  reserve(dataBytes, isRead);
+  const payload =
+    dataBytes > CHUNK_BYTES
+      ? Readable.from(jsonChunks(body()), { objectMode: false })
+      : Buffer.from(JSON.stringify(body()));
+  if (Buffer.isBuffer(payload)) reserve(Math.max(0, payload.length - dataBytes), isRead);
+  reply.type(JSON_TYPE);
+  return payload;
+}
+
+/** The same for a read whose size is known only from its text. */
+export function measuredPayload(
+  reply: FastifyReply,
+  { responses }: Pick<Admission, "responses">,
+  body: object,
+): Buffer {
+  const payload = Buffer.from(JSON.stringify(body));
+  responses.reserve(reply.raw)(payload.length, true);
+  reply.type(JSON_TYPE);
+  return payload;
 }
 
 /** The text that `JSON.stringify` gives for plain JSON. */

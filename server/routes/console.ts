@@ -17,6 +17,7 @@ import type { SubmittedChanges } from "../console/submitted-changes.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps, ReconfigurationView } from "../http/app-deps.ts";
 import { leaseFromJson, parseQuery } from "../http/json.ts";
+import { measuredPayload } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { clusterView } from "./cluster.ts";
 import { addConsoleFiles } from "./console-files.ts";
@@ -97,12 +98,13 @@ export function addConsoleRoutes(
   app.get<{ Params: { name: string } }>(
     "/console/instances/:name",
     read,
-    async ({ params: { name } }) => {
+    async ({ params: { name } }, reply) => {
       instanceIdOf(name);
       const report = deps.replica.report();
       const query = (place: Place) =>
         place.id === report.self ? instanceHere(deps, name) : others.instanceAt(place, name);
-      return { datacenters: await instanceEverywhere(clusterView(report, null).replicas, query) };
+      const datacenters = await instanceEverywhere(clusterView(report, null).replicas, query);
+      return measuredPayload(reply, admission, { datacenters });
     },
   );
   app.get("/console/leases", read, ({ originalUrl }) => {

@@ -3,14 +3,16 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { frontierIds } from "../../protocol/frontier.ts";
 import { instanceName, parseInstanceName } from "../../protocol/ids.ts";
 import type { InstanceId, InstanceRecord } from "../../protocol/types.ts";
+import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { expected } from "../http/json.ts";
+import { measuredPayload } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { commandToJson } from "./commands.ts";
 import { InstanceParameter, InstanceResponse } from "./schemas/diagnostics.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
 
-export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps): void {
+export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   const { replica } = deps;
   const common = {
     tags: ["instances"],
@@ -28,7 +30,8 @@ export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps): void {
         summary: "One instance of this replica's log",
       },
     },
-    ({ params }) => instanceHere(deps, params.name),
+    async ({ params }, reply) =>
+      measuredPayload(reply, admission, await instanceHere(deps, params.name)),
   );
   app.post<Named>(
     "/v1/instances/:name/recover",

@@ -41,10 +41,13 @@ async function served(t) {
     return socket;
   };
   const stallReads = async () => {
-    const socket = await stall(READ);
+    // The smallest responses that count take what the large ones leave.
+    await client.put("filler", "f".repeat(64 * 1024));
+    const fill = "GET /v1/kv/filler HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    const socket = await stall(READ.repeat(4) + fill.repeat(28), 1);
     await until(
       "reads are refused",
-      async () => (await send("GET", "/v1/kv/large/1")).status === 429,
+      async () => (await send("GET", "/v1/kv/filler")).status === 429,
     );
     return socket;
   };
@@ -53,7 +56,12 @@ async function served(t) {
 
 describe("while clients leave large responses unread", () => {
   test("every route refuses a large read, and says when to retry", async (t) => {
-    const { send, stallReads } = await served(t);
+    const { client, send, stallReads } = await served(t);
+    const { instance } = await client.put("logged", LARGE);
+    await client.put("controls", "\x01".repeat(60_000));
+    const lease = await client.lease({ ttlMs: 60_000 });
+    const names = Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(1_000, "k"));
+    await Promise.all(names.map((name) => client.put(name, "v", { lease })));
     await stallReads();
     for (const [method, path, body, headers] of [
       ["GET", "/v1/kv?prefix=large/"],
@@ -63,6 +71,9 @@ describe("while clients leave large responses unread", () => {
       ["GET", "/v1/kv?prefix=large/&contains=x"],
       ["GET", "/v1/kv/large/1"],
       ["GET", "/v1/kv/large/1", undefined, { accept: "application/json" }],
+      ["GET", "/v1/kv?prefix=controls"],
+      ["GET", `/v1/instances/${instance}`],
+      ["GET", `/v1/leases/${lease.id}`],
       ["GET", "/v1/history?key=large/1"],
       ["GET", "/v1/deletions?key=gone"],
       ["GET", "/gateway/collect?prefix=large/"],
