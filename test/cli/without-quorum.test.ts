@@ -33,6 +33,12 @@ test("without a quorum", async (t) => {
       assert.deepEqual([code, stdout], [4, ""]);
     });
 
+  for (const command of ["get grant/eve", "list", "export"])
+    await t.test(`${command} names the flag that allows stale data`, async () => {
+      const { stderr } = await epoxy(...command.split(" "), "--timeout", "1");
+      assert.match(stderr, /add --read local/);
+    });
+
   await t.test("list --read local works", async () => {
     assert.equal((await epoxy("list", "--keys-only", "--read", "local")).stdout, "grant/eve\n");
   });
