@@ -46,5 +46,6 @@ test("loops of updates in three regions share the key", async () => {
 
 test("a loop in Virginia, which sees no conflict, leaves turns to one in Ireland", async () => {
   const [virginia, ireland] = await countLoops([2, 3]);
-  assert.ok(virginia >= 60 && ireland >= 2, `${virginia} and ${ireland}`);
+  // A turn in Ireland takes the time of two in Virginia.
+  assert.ok(virginia + 2 * ireland >= 70 && ireland >= 2, `${virginia} and ${ireland}`);
 });

@@ -67,9 +67,15 @@ function successesOf(servers: number, storeMs: number, { idleMs = 0 } = {}): Pro
   });
 }
 
-for (const storeMs of [150, 270])
-  test(`two busy servers serve about as much as one, on a store of ${storeMs} ms`, async (t) => {
-    const [one, two] = [await successesOf(1, storeMs), await successesOf(2, storeMs)];
+// Two servers' result swings by a tenth between neighbouring latencies of a very slow store.
+for (const latenciesMs of [[150], [260, 270, 280]])
+  test(`two busy servers serve about as much as one, on a store of ${latenciesMs.join(", ")} ms`, async (t) => {
+    const meanOf = async (servers: number) => {
+      let sum = 0;
+      for (const storeMs of latenciesMs) sum += await successesOf(servers, storeMs);
+      return sum / latenciesMs.length;
+    };
+    const [one, two] = [await meanOf(1), await meanOf(2)];
     t.diagnostic(`${one} successes with one server, and ${two} with two`);
     assert.ok(one > 400 && two > 0.8 * one);
   });
