@@ -22,8 +22,8 @@ export const writeLimit: readonly Mutant[] = [
   mutant(
     "a refused write leaves a debt",
     LIMIT,
-    "    if (missing > 0)\n",
-    "    if (missing > 0 && spend(cost))\n",
+    "    if (missing() > 0)\n      throw",
+    "    if (missing() > 0 && (spend(cost), true))\n      throw",
     "server/usage: results are reserved",
   ),
   mutant(
@@ -43,8 +43,8 @@ export const writeLimit: readonly Mutant[] = [
   mutant(
     "a write that was not proposed is charged",
     USAGE,
-    "else settle?.(0);",
-    "",
+    'isProposed ? "unknown" : 0',
+    '"unknown"',
     "server/usage: the largest request fits",
   ),
   mutant(

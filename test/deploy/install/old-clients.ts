@@ -13,8 +13,10 @@ import { reportCounts } from "../../../scripts/counts.mjs";
 import { buildDrivers, languages } from "../../faults/clients/driver.ts";
 import { startCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { builtAt, clientOf, isAtLeast, releases } from "./releases.ts";
+import { releases as allReleases, builtAt, clientOf, isAtLeast } from "./releases.ts";
 
+/** The commits on the command line, or else all releases. */
+const releases = process.argv.length > 2 ? process.argv.slice(2) : allReleases;
 const until = (what, isMet) => eventually(what, hangTimeoutMs, isMet);
 const valueAt = async (client, key) => (await client.get(key))?.value ?? null;
 
