@@ -3,7 +3,7 @@
  * kept in memory.
  */
 
-import { splitsName } from "../../epoxy-client/src/bulk/split-name.ts";
+import { SplitNameSearch } from "../../epoxy-client/src/bulk/split-name.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { queryOf, toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { clusterIdOf } from "../../epoxy-client/src/transport/cluster-id.ts";
@@ -18,9 +18,9 @@ import { createBackupParser } from "../../server/backup/read.ts";
 import type { Head } from "../../server/backup/write.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import type { Source } from "../input-file.ts";
-import { quote } from "../output.ts";
 import { printable } from "./diff.ts";
 import { createKeySet, type KeySet, keyNamed, type Name, warnOfJoinedNames } from "./key-set.ts";
+import { splitNameProblems } from "./wrong-names.ts";
 
 /** @param prefix is put before each key. @throws UsageError, CommandError, RequestError */
 export async function readBackup(
@@ -77,14 +77,9 @@ export async function readBackup(
 }
 
 function checkBoundary({ values, problems }: KeySet, only: Name, prefix: Name): void {
-  const selected = Buffer.from(prefix + only, "latin1");
-  const neighbour = [...values.keys()].find((name) =>
-    splitsName(selected, Buffer.from(name, "latin1")),
-  );
-  if (neighbour === undefined) return;
-  const example = printable(quote(keyNamed(neighbour.slice(prefix.length))));
-  const message = `The prefix of --only ends within a name, so it also selects keys such as ${example}. To select one folder, end it with /.`;
-  problems.push({ code: "splitsName", message });
+  const names = new SplitNameSearch(keyNamed(only));
+  for (const name of values.keys()) names.add(keyNamed(name.slice(prefix.length)));
+  problems.push(...splitNameProblems("--only", names));
 }
 
 async function checkOrigin(

@@ -1,8 +1,15 @@
 /** Reads an export of Epoxy, Consul or etcd, and finds out whether it is complete. */
+import { SplitNameSearch } from "../../epoxy-client/src/bulk/split-name.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { exhaustedHeapMib } from "../../epoxy-client/src/core/heap.ts";
 import { EntryDecoder, STALE_EXPORT } from "../../lib/input/entries.ts";
-import type { Entry, EntryFormat, Fields } from "../../lib/input/entry-formats.ts";
+import {
+  type Entry,
+  type EntryFormat,
+  type Fields,
+  withoutPrefix,
+  withPrefix,
+} from "../../lib/input/entry-formats.ts";
 import { InputError } from "../../lib/input/input-error.ts";
 import { NotJsonAtAll } from "../../lib/input/json.ts";
 import { jsonValuesOf } from "../../lib/input/json-values.ts";
@@ -14,6 +21,7 @@ import { parseKeyArgument } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import type { Source } from "../input-file.ts";
 import { beyondHeap, binaryName, createKeySet, type KeySet } from "./key-set.ts";
+import { splitNameProblems } from "./wrong-names.ts";
 
 export type ExportOptions = {
   readonly format?: EntryFormat;
@@ -36,6 +44,8 @@ const UNTERMINATED =
   "its last line has no newline, as after an export that failed, so --prune could delete the keys that are missing. Export it again, or add the newline if it is complete";
 const EMPTY =
   "The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.";
+const DOUBLED =
+  "Every key of the file begins with --prefix already, so it is doubled. To keep the names, also give it as --strip-prefix, or leave it out.";
 const CLOSING_BRACE = 0x7d;
 
 export async function readExport(source: Source, options: ExportOptions): Promise<KeySet> {
@@ -71,16 +81,23 @@ export async function* readExportEntries(
   nowMs = Date.now(),
 ): AsyncGenerator<readonly Entry[]> {
   const prefix = toWire(parseKeyArgument(options.prefix ?? "", options));
+  const stripPrefix = options.stripPrefix && toWire(parseKeyArgument(options.stripPrefix, options));
+  const names = new SplitNameSearch(stripPrefix ?? "");
   const decoder = new EntryDecoder({
     limits: fixedLimits,
     format: options.format,
     allowIncomplete: options.allowIncomplete,
+    mustBeComplete: options.prune || options.strictSource,
     nowMs,
     prefix,
-    stripPrefix: options.stripPrefix && toWire(parseKeyArgument(options.stripPrefix, options)),
+    stripPrefix,
+    onStrip: (key) => names.add(key),
   });
   let count = 0;
   let isEmpty = true;
+  const doubled = withPrefix(prefix, prefix);
+  // Unknown until there is a key to write.
+  let isDoubled = options.prefix === undefined || stripPrefix !== undefined ? false : undefined;
   let isDelimited = true;
   let lastByte: number | undefined;
   async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -93,6 +110,8 @@ export async function* readExportEntries(
     for await (const values of jsonValuesOf(chunks(), undefined, checkMemory)) {
       const entries = values.flatMap((value) => decoder.decode(value));
       isEmpty &&= entries.length === 0;
+      for (const { key, isLeased } of entries)
+        if (isDoubled !== false && !isLeased) isDoubled = withoutPrefix(doubled, key) !== null;
       yield entries;
       count += values.length;
       isDelimited &&=
@@ -100,6 +119,8 @@ export async function* readExportEntries(
         values.every(({ json }) => Array.isArray(json) || "header" in (json as Fields));
     }
     warnings.push(...decoder.finish());
+    problems.push(...splitNameProblems("--strip-prefix", names));
+    if (isDoubled) problems.push({ code: "doubledPrefix", message: DOUBLED });
     const { isComplete, isStale } = decoder.frames;
     if (isStale && options.prune)
       throw new InputError(`--prune could delete newer keys. ${STALE_EXPORT}`);

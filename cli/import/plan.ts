@@ -7,6 +7,7 @@ import { areSame, lengthOf, type WireBytes } from "../../epoxy-client/src/core/b
 import type { KeyResponse, TxnJson } from "../../epoxy-client/src/core/types.ts";
 import { isLock, isReserved } from "../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
+import { limitIn } from "../../epoxy-client/src/locks/lock-keys.ts";
 import { consulValueOf, createCopyFilter } from "../../lib/input/consul-entries.ts";
 import { decodedLength, type Expiry } from "../../lib/input/entry-formats.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
@@ -48,7 +49,7 @@ export type PlanOptions = {
   readonly overwrite: boolean;
   readonly prune: boolean;
   readonly dryRun?: boolean;
-  /** For the dry run of a streamed import, which knows a lock only by its lease. */
+  /** For the dry run of a streamed import, which knows only leases and semaphores. */
   readonly ignoresLocks?: boolean;
   readonly keepsHeaders?: boolean | undefined;
   /** The prefix replaces itself in the source's keys, so it cannot be doubled. */
@@ -171,7 +172,8 @@ function actionOf(
   if (expiresAlike && areSame(value, stored.value)) return "same";
   if (!overwrite) return "keep";
   if (keepsHeader) return "update";
-  return (!ignoresLocks && isLock(stored)) || mayBeHeld(stored.lease) ? "skip" : "update";
+  const isKept = ignoresLocks ? limitIn(stored.value) !== null : isLock(stored);
+  return isKept || mayBeHeld(stored.lease) ? "skip" : "update";
 }
 
 function isLeftOut(name: Name, { leased, skipped }: KeySet): boolean {

@@ -40,8 +40,8 @@ const NOTES = {
     "are not written, because they are locks or have a lease with a holder. Release or delete them first",
   ],
   held: [
-    "is not written, because it has a lease with a holder, or kept changing. Release or delete it first",
-    "are not written, because they have a lease with a holder, or kept changing. Release or delete them first",
+    "is not written, because it is a semaphore, has a lease with a holder, or kept changing. Release or delete it first",
+    "are not written, because they are semaphores, have a lease with a holder, or kept changing. Release or delete them first",
   ],
   spared: [
     "is not pruned, because it is a lock, has a lease, or was skipped in the source",

@@ -1,4 +1,5 @@
 /** Finds the keys that an import would write under another name than its user has in mind. */
+import type { SplitNameSearch } from "../../epoxy-client/src/bulk/split-name.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
@@ -65,4 +66,10 @@ async function storedInOtherForms(
 function normalizationProblem(name: Name): Problem {
   const message = `${printable(quote(keyNamed(name)))} is a new key that looks like an existing one, but has another Unicode normalization, as file names from macOS may. Give it the existing key's name.`;
   return { code: "normalization", message };
+}
+
+export function splitNameProblems(option: string, { found }: SplitNameSearch): Problem[] {
+  if (found === undefined) return [];
+  const message = `The prefix of ${option} ends within a name, so it also selects keys such as ${printable(quote(found))}. To select one folder, end it with /${option === "--only" ? "" : ", and export only that folder"}.`;
+  return [{ code: "splitsName", message }];
 }

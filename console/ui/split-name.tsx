@@ -17,7 +17,7 @@ export function useSplitName(error: unknown): {
       {refusal !== null && (
         <Notice tone="warning">
           <p>
-            The prefix ends within a folder's name, so it also selects{" "}
+            The prefix ends within a name, so it also selects{" "}
             <span class="bytes">{labelOf(refusal.selected, 100)}</span>. To select one folder, open
             it and start there.
           </p>
@@ -26,7 +26,7 @@ export function useSplitName(error: unknown): {
               type="checkbox"
               onChange={(event) => setAllowed(event.currentTarget.checked ? refusal : null)}
             />{" "}
-            Include all such folders
+            Include all such keys
           </label>
         </Notice>
       )}

@@ -42,10 +42,14 @@ export type DecodeOptions = {
   readonly format?: EntryFormat | undefined;
   /** Accepts exports that are truncated, and etcd responses without values. */
   readonly allowIncomplete?: boolean | undefined;
+  /** The caller cannot combine its options with `allowIncomplete`, so no error advises it. */
+  readonly mustBeComplete?: boolean | undefined;
   /** It is put before every key. */
   readonly prefix?: EntryBytes | undefined;
   /** Every key must begin with it. It is removed before `prefix` is added. */
   readonly stripPrefix?: EntryBytes | undefined;
+  /** Called with each key, as the file has it, from which `stripPrefix` is removed. */
+  readonly onStrip?: (key: EntryBytes) => void;
   /** Keys that have expired by this time are left out. Default: when the decoder is created. */
   readonly nowMs?: number | undefined;
 };
@@ -148,17 +152,19 @@ export class EntryDecoder {
     const { missing, continued } = this.#pages;
     const withoutValues = this.#counts.withoutValues + (this.#bare.hasValue ? 0 : this.#bare.keys);
     const { damage, isComplete } = this.frames;
+    const orAllow = (effect: string): string =>
+      this.#options.mustBeComplete ? "" : `, or give --allow-incomplete to ${effect}`;
     if (damage !== null && !this.#options.allowIncomplete)
       throw new InputError(
-        `it is incomplete: ${damage}. Export it again, or give --allow-incomplete to import this part`,
+        `it is incomplete: ${damage}. Export it again${orAllow("import this part")}`,
       );
     if (missing > 0 && !this.#options.allowIncomplete)
       throw new InputError(
-        `it is truncated: etcd reports ${quantity(missing, "more key")}. Export without etcdctl's --limit, or give --allow-incomplete to import this part`,
+        `it is truncated: etcd reports ${quantity(missing, "more key")}. Export without etcdctl's --limit${orAllow("import this part")}`,
       );
     if (withoutValues > 0 && !this.#options.allowIncomplete)
       throw new InputError(
-        `${quantity(withoutValues, "key has", "keys have")} no value, as with etcdctl's --keys-only. Export without it, or give --allow-incomplete to write empty values`,
+        `${quantity(withoutValues, "key has", "keys have")} no value, as with etcdctl's --keys-only. Export without it${orAllow("write empty values")}`,
       );
     const { samples, isPossible, isLikely, isInArray, isBeyondLines, isWrapped } = this.#base64;
     const mayBeBase64 =
@@ -265,12 +271,15 @@ export class EntryDecoder {
   }
 
   #stripped(key: EntryBytes): EntryBytes {
-    const { stripPrefix } = this.#options;
-    const rest = stripPrefix === undefined ? key : withoutPrefix(stripPrefix, key);
-    if (rest !== null) return rest;
-    throw new InputError(
-      "its key does not begin with the prefix of --strip-prefix. Check that prefix, or export only its keys",
-    );
+    const { stripPrefix, onStrip } = this.#options;
+    if (stripPrefix === undefined) return key;
+    const rest = withoutPrefix(stripPrefix, key);
+    if (rest === null)
+      throw new InputError(
+        "its key does not begin with the prefix of --strip-prefix. Check that prefix, or export only its keys",
+      );
+    onStrip?.(key);
+    return rest;
   }
 
   #checked(inFile: Entry): Entry {

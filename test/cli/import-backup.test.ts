@@ -156,3 +156,11 @@ test("--only names the backup's cluster and time, and refuses another cluster, a
   );
   assert.deepEqual(await stored(), { ...current, "t/1/plan": "old" });
 });
+
+test("--only refuses a key that continues the name of its folder", async (t) => {
+  const { run, stored } = await importStage(t);
+  const input = backupOf(3, Object.entries({ "acct/1/x": "1", "acct/10": "1" }));
+  const { code, stderr } = await run(`import - --only acct/1 ${OTHER}`, { input });
+  assert.match(stderr, /--only ends within a name.*"acct\/10"/);
+  assert.deepEqual([code, await stored()], [3, {}]);
+});

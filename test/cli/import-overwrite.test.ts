@@ -19,7 +19,7 @@ for (const ttlMs of [undefined, DAY_MS]) {
     const { code, stdout, stderr } = await run("import -", { input });
     assert.match(
       stderr,
-      /^1 key is not written, because it has a lease with a holder.*\n {2}leader\n$/,
+      /^1 key is not written, because it is a semaphore, has a lease with a holder.*\n {2}leader\n$/,
     );
     assert.deepEqual([code, stdout, await client.get("leader")], [3, "3 keys written\n", before]);
     assert.deepEqual(await stored(), {
@@ -35,8 +35,7 @@ for (const ttlMs of [undefined, DAY_MS]) {
     const { run, client } = await importStage(t);
     await client.put("k", "old", { ttlMs: DAY_MS });
     const lease = await client.lease({ ttlMs: DAY_MS });
-    // The first write of a permanent entry comes before the read.
-    let writes = ttlMs === undefined ? -1 : 0;
+    let writes = 0;
     const around = async (send) => {
       if (writes++ === 0) await client.put("k", "held", { lease });
       return send();
@@ -69,4 +68,34 @@ test("a dry run shows that a leader's key would be skipped", async (t) => {
   await client.elect("leader", "paris", { ttlMs: DAY_MS });
   const { code, stdout } = await run("import - --dry-run", { input: linesOf(["leader"]) });
   assert.deepEqual([code, stdout], [3, "skip leader\n0 keys would be written\n"]);
+});
+
+test("an import skips the key of a held semaphore, as its dry run shows", async (t) => {
+  const { run, client } = await importStage(t);
+  const input = linesOf(["sem", "new"]);
+  await client.lock("sem", { limit: 2, ttlMs: DAY_MS }, async () => {
+    const before = await client.get("sem");
+    assert.match((await run("import - --dry-run", { input })).stdout, /^skip sem$/m);
+    const { code, stdout } = await run("import -", { input });
+    assert.deepEqual([code, stdout, await client.get("sem")], [3, "1 key written\n", before]);
+  });
+});
+
+test("an import skips a semaphore that is acquired after its key was read", async (t) => {
+  const { run, client } = await importStage(t);
+  const { code } = await run("import -", {
+    input: linesOf(["sem"]),
+    aroundPropose: (send) => client.put("sem", "epoxy-semaphore:2").then(send),
+  });
+  assert.deepEqual([code, (await client.get("sem")).value], [3, "epoxy-semaphore:2"]);
+});
+
+test("a permanent key that keeps changing is overwritten", async (t) => {
+  const { run, client, fill } = await importStage(t);
+  await fill({ k: "old" });
+  const { code } = await run("import -", {
+    input: linesOf(["k"]),
+    aroundPropose: (send) => client.put("k", "theirs").then(send),
+  });
+  assert.deepEqual([code, (await client.get("k")).value], [0, "imported"]);
 });

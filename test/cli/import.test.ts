@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
+import { steadyClient } from "../support/clients.ts";
 import { type Reply, runCli, type Seen, startStub } from "./api-stub.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "epoxy-import-"));
@@ -27,7 +28,7 @@ const overwriting = ({ key, value }) => ({
   kind: "checkAndSet",
   key,
   newValue: value,
-  expectPermanent: true,
+  expectOneOf: [null],
 });
 const done = ({ body }: Seen, ok = true): Reply => {
   const results = (JSON.parse(body).commands as unknown[]).map(() =>
@@ -44,7 +45,13 @@ async function importing(
   const file = join(folder, "keys.jsonl");
   writeFileSync(file, saved);
   const stub = await startStub((seen) => respond(seen, stub.seen.length));
-  const ran = await runCli(["import", file, "--api", stub.url, ...more]);
+  // The destination is empty, so only the writes reach the stub.
+  const createClient = (options) => ({
+    ...steadyClient(options),
+    get: async () => null,
+    list: async () => ({ entries: [], cursor: null }),
+  });
+  const ran = await runCli(["import", file, "--api", stub.url, ...more], { createClient });
   await stub.close();
   return { ...ran, sent: stub.seen };
 }
@@ -205,16 +212,15 @@ test("etcdctl's plain output is refused with the command that exports JSON", asy
 });
 
 test("--if-absent writes a repeated key once, on the condition that it is absent", async () => {
-  const empty = { status: 200, body: { entries: [], cursor: null } };
   let proposals = 0;
-  const respond = (seen: Seen) => (seen.method === "GET" ? empty : done(seen, ++proposals > 1));
+  const respond = (seen: Seen) => done(seen, ++proposals > 1);
   const { stdout, stderr, sent } = await importing(many, respond, "--if-absent", "--json");
   const { written, kept, leased } = JSON.parse(stdout) as Record<string, number>;
   assert.deepEqual([Number(written) + Number(kept), leased], [4_000, 0]);
   assert.equal(stderr, "The file repeats a key 1000 times. The last value counts.\n");
   assert.ok(Number(kept) > 0);
   assert.deepEqual(
-    commandsOf(sent.filter(({ method }) => method === "POST")).filter(({ key }) => key === "k0"),
+    commandsOf(sent).filter(({ key }) => key === "k0"),
     [{ kind: "checkAndSet", key: "k0", expectOneOf: [null], newValue: "4000" }],
   );
 });

@@ -38,9 +38,41 @@ for (const [command, allowed] of [
     assert.deepEqual(await names(), allowed);
   });
 
+for (const command of [
+  "del acct/1 --prefix",
+  "mv acct/1 acct/7 --prefix",
+  "cp acct/1 acct/7 --prefix",
+  "undelete acct/1 --prefix --since 1h",
+])
+  test(`${command} refuses the key acct/10 beside the folder acct/1/`, async (t) => {
+    const { client, run, names } = await served(t, ["acct/1/x", "acct/10"]);
+    if (command.startsWith("undelete")) await client.deletePrefix("acct/");
+    const before = await names();
+    const { code, stderr } = await run(command);
+    assert.deepEqual([code, await names()], [3, before]);
+    assert.match(stderr, /also selects "acct\/10".*--allow splitsName/);
+  });
+
+for (const [folder, code] of [
+  [["acct/1/x"], 3],
+  [[], 0],
+] as const)
+  test(`an undelete of acct/1 that finds only acct/10 exits with ${code} if acct/1/ has ${folder.length} keys`, async (t) => {
+    const { client, run } = await served(t, [...folder, "acct/10"]);
+    await client.deletePrefix("acct/10");
+    assert.equal((await run("undelete acct/1 --prefix --since 1h")).code, code);
+  });
+
+test("a folder is found on a later page than the key that continues its name", async (t) => {
+  const flat = Array.from({ length: 1_000 }, (_, i) => `job-${i}`);
+  const { run } = await served(t, [...flat, "job/nightly"]);
+  assert.equal((await run("del job --prefix")).code, 3);
+});
+
 for (const [why, prefix, keys] of [
   ["matches only keys in no further folder", "session", ["session", "session1"]],
   ["is a folder's whole name", "tenants/1", ["tenants/1/plan", "tenants/1/users/ada"]],
+  ["is the name of a key and of a folder", "acct/1", ["acct/1", "acct/1/x"]],
   ["ends with punctuation", "user:", ["user:1/name", "user:10/name"]],
 ] as const)
   test(`a prefix that ${why} needs no flag`, async (t) => {

@@ -66,6 +66,8 @@ for (const ifAbsent of [true, false])
         {
           ifAbsent,
           mayBeHeld,
+          isLock: () => false,
+          readLocal: createImportReader(client, { prefix, keyCount: 2, read: "local" }),
           commandsMax: 1,
           requestsMax: 1,
           toShortWire: (text) => text,

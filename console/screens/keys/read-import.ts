@@ -1,4 +1,5 @@
 /** Validates a whole import file with the parsers of `epoxy import`. Loaded on demand. */
+import { SplitNameSearch } from "../../../epoxy-client/src/bulk/split-name.ts";
 import { decompressed } from "../../../lib/input/compression.ts";
 import { EntryDecoder, STALE_EXPORT } from "../../../lib/input/entries.ts";
 import type { Entry, EntryBytes } from "../../../lib/input/entry-formats.ts";
@@ -29,9 +30,11 @@ export async function readImport(
   file: Blob,
   { signal, mayWrite, allowStale, stripPrefix, ...options }: Reading,
 ): Promise<ImportPlan> {
+  const names = new SplitNameSearch(stripPrefix || "");
   const decoder = new EntryDecoder({
     limits: fixedLimits,
     stripPrefix: stripPrefix || undefined,
+    onStrip: (key) => names.add(key),
     ...options,
   });
   const byKey = new Map<string, Entry>();
@@ -50,6 +53,10 @@ export async function readImport(
       }
     }
     const warnings = decoder.finish().map(withoutFlags);
+    if (names.found !== undefined)
+      throw new InputError(
+        `the "${STRIP_PREFIX}" ends within a name, so it also selects ${labelOf(names.found, 100)}. Export only one folder, and end the prefix with /. To include the other keys, use epoxy import with --allow splitsName`,
+      );
     if (decoder.frames.isStale) {
       if (!allowStale)
         throw new InputError(`it is marked as stale. Export it again, or select "${ALLOW_STALE}"`);

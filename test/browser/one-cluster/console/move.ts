@@ -71,7 +71,7 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
     await shown.fill("If a destination exists", "overwrite", "combobox");
     await shown.fill("Destination", "moving/prod");
     await shown.confirm("Preview", "so it also selects moving/stg2/");
-    await shown.find("checkbox", "Include all such folders").click();
+    await shown.find("checkbox", "Include all such keys").click();
     await shown.page.keyboard.press("Enter");
     for (const text of ["a permanent destination gets the TTL", "the destination loses its TTL"])
       await shown.sees(`1 key with a warning: ${text}`, "dialog");

@@ -114,7 +114,7 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
     const allow = async (button: string, keysBefore: number, result: string) => {
       await shown.confirm(button, "so it also selects split/10/");
       assert.equal(await client.count({ prefix: "split/", read: "linearizable" }), keysBefore);
-      await shown.find("checkbox", "Include all such folders").click();
+      await shown.find("checkbox", "Include all such keys").click();
       await shown.confirm(button, result);
     };
     await shown.press("Delete prefix");
