@@ -32,9 +32,9 @@ test("290e951: the TTLs of an export without a header count from the import", as
 });
 
 // Written by `epoxy export s/`.
-test("76ebbae: the TTLs of an export with a time count from that time", async (t) => {
+test("326c2ef: the TTLs of an export with a time count from that time", async (t) => {
   t.mock.method(Date, "now", () => Date.parse("2027-01-08T13:31:54.471Z"));
-  assert.deepEqual(await imported(t, "timed-export-76ebbae.ndjson"), [
+  assert.deepEqual(await imported(t, "timed-export-326c2ef.ndjson"), [
     { ...permanent, "s/ttl": "2" },
     86_349_683 - 3_600_000,
   ]);
