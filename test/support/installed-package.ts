@@ -84,9 +84,9 @@ export function describeInstalled(name: string, install: (folder: string) => voi
     });
 
     async function run(t: TestContext, file: string): Promise<void> {
-      const stub = await startStub(({ url, method }) => {
-        if (url.includes("refused"))
-          return { status: 412, body: { error: { code: "preconditionFailed", message: "no" } } };
+      const stub = await startStub(({ body, method }) => {
+        if (body.includes("refused"))
+          return { status: 403, body: { error: { code: "forbidden", message: "no" } } };
         if (method === "GET")
           return {
             status: 404,
