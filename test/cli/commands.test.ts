@@ -247,7 +247,7 @@ const cases: Case[] = [
     args: ["--timeout", "1", "get", "k"],
     reply: error(503, "noQuorum"),
     code: 4,
-    stderr: /it is noQuorum\n`epoxy status` shows/,
+    stderr: /it is noQuorum\n.* add --read local\. `epoxy status` shows/,
   },
   {
     name: "the coordinator's datacenter is unreachable: the error names the remedy",
