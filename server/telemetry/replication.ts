@@ -185,7 +185,7 @@ function logOf(samples: readonly Sample[], { epoch, log }: Sample): Replication[
 
 /**
  * A transfer begins by deleting the old records, so the rate counts from the last decrease. The
- * count also stands still while the workflow starts, so a rate of 0 needs a whole window.
+ * count also stalls while the workflow starts, so a rate of 0 needs a whole window.
  */
 function snapshotRate(samples: readonly Sample[]): number | null {
   const decreased = samples.findLastIndex(
