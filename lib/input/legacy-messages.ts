@@ -112,21 +112,3 @@ export function stepsOf({
     };
   });
 }
-
-const STEP_FAILURES = [
-  [/^temporal at /i, "peerWithoutTemporal"],
-  [/unreachable|econnrefused|timed out|timeout|enotfound/i, "unreachable"],
-  [/must be there/i, "votersAway"],
-  [/quorum|too few|in time/i, "noQuorum"],
-  [/another cluster|already replica|belonged|needs an empty/i, "storeNotEmpty"],
-] as const satisfies Patterns;
-export type StepFailureCause = (typeof STEP_FAILURES)[number][1];
-
-/**
- * The cause of a failed step whose code is too general, such as `notReady`. Two causes have no code
- * of their own in any release, because a peer reports them, and an older one takes an unknown code
- * for `forbidden`: its Temporal is down, or its store holds another replica.
- */
-export function stepFailureCauseOf(message: string): StepFailureCause | undefined {
-  return codeIn(STEP_FAILURES, message);
-}

@@ -1,16 +1,17 @@
 /** A key as each datacenter has it, by local reads. */
 import { hash } from "node:crypto";
+import { PeerRefused } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { type Others, UNKNOWN_PATH, whyNot } from "./others.ts";
+import { type Others, whyNot } from "./others.ts";
 import { previewOf, type ValuePreview } from "./value-preview.ts";
 
 /** `sha256` is of the whole value, so that copies can be compared without sending them. */
 export type KeyCopy = ValuePreview & { readonly sha256: string | null };
 export type CopyAt = { readonly id: number; readonly name: string; readonly isServing: boolean } & (
   | { readonly status: "read"; readonly copy: KeyCopy }
-  | { readonly status: "olderBuild" | "unreachable" | "refused"; readonly message: string }
+  | { readonly status: "unreachable" | "refused"; readonly message: string }
 );
 type Deps = Pick<AppDeps, "replica">;
 
@@ -36,10 +37,8 @@ export function keyEverywhere(
           throw new Error(`${member.peerUrl} sent a response that is not Epoxy's`);
         return { ...place, status: "read", copy };
       } catch (error) {
-        const { code, status } = error as { readonly code?: string; readonly status?: number };
-        const hasResponded = place.isServing || status !== undefined;
-        const failure =
-          code === UNKNOWN_PATH ? "olderBuild" : hasResponded ? "refused" : "unreachable";
+        const hasResponded = place.isServing || error instanceof PeerRefused;
+        const failure = hasResponded ? "refused" : "unreachable";
         return { ...place, status: failure, message: whyNot(error) };
       }
     }),

@@ -52,11 +52,6 @@ export async function overview(
       const view = await (isChanging && id === cluster.coordinator
         ? others.viewNow(place)
         : others.viewAt(place));
-      // Only an older build responds to a query for another datacenter. A server that has not
-      // joined yet has neither id.
-      if ((view.clusterId ?? cluster.clusterId) !== cluster.clusterId)
-        throw new Error("another cluster responds at its address");
-      if ((view.id ?? id) !== id) throw new Error(`datacenter ${view.id} responds at its address`);
       return { id, own: view, error: null };
     } catch (error) {
       return { id, own: null, error: whyNot(error) };

@@ -74,10 +74,7 @@ type OpenStream = Stream & {
 /** A request begins with a line that has its traces. */
 const NO_TRACES = Buffer.from("\n");
 const OPENING_MS = 3_000;
-/**
- * The backoff after a failed upgrade. Older builds and some proxies refuse it, but they may be
- * replaced, so it is retried.
- */
+/** The backoff after a failed upgrade. A proxy that refuses it may be reconfigured. */
 const REOPEN_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 30_000 };
 /**
  * A stream's lifetime. Behind a load balancer each new stream may reach another server, so a

@@ -192,7 +192,7 @@ export async function ownView(
     openInstances: report.openInstances,
     atMs,
     figures,
-    ...deps.outlook?.(),
+    ...(deps.outlook?.() ?? { contents: null, replication: null }),
     stuck: replica
       .stuck(STUCK_AFTER_MS)
       .slice(0, STUCK_MAX)

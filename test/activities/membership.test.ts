@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MockActivityEnvironment } from "@temporalio/testing";
 import { createActivities } from "../../activities/index.ts";
-import { stepFailureCauseOf } from "../../lib/input/legacy-messages.ts";
 import { learnIdOf } from "../../protocol/members.ts";
+import { stepFailureCauseOf } from "../../workflows/details.ts";
 import { noLog as log } from "../support/log.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../workflows/support/cluster.ts";
 

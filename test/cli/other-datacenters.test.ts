@@ -102,62 +102,14 @@ test("no token goes to an address of the members' list: not from the commands, t
   assert.match(stdout, /^3\tdc-3\tactive\trefuses\t/m);
 });
 
-const noQuestions = [
-  {
-    name: "with an older build, which serves no peer queries,",
-    answer: {
-      status: 404,
-      body: { error: { code: "notFound", message: "there is nothing at this path" } },
-    },
-  },
-  {
-    name: "behind a proxy that passes on only the peers' messages",
-    answer: { status: 403, body: "<html>" },
-  },
-];
-for (const { name, answer: response } of noQuestions) {
-  test(`a datacenter ${name} is shown where it needs no token, and named elsewhere`, async (t) => {
-    const port = await startStub(() => response);
-    t.after(() => port.close());
-    const [open, closed] = await Promise.all([servedCluster(t, { tokens: [] }), servedCluster(t)]);
-    for (const { places } of [open, closed]) places[1].peerUrl = port.url;
-    const doctor = async ({ places }: typeof open) =>
-      (await runCli(["doctor", "--api", places[0].apiUrl], { env })).stdout;
-    assert.match(await doctor(open), /^ok\tdatacenter 2 \(dc-2\) peers\treaches/m);
-    const reported = await doctor(closed);
-    assert.match(reported, /^ok\tdatacenter 2 \(dc-2\)\tactive, ready/m);
-    assert.match(
-      reported,
-      /^BAD\tdatacenter 2 \(dc-2\) peers\tnot known: datacenter 2 cannot be queried for its status: it runs an older build, or /m,
-    );
-  });
-}
-
-test("a server with an older build queries no peers: the command queries them, without the token", async (t) => {
-  const { cluster, places } = await servedCluster(t);
-  const written = await cluster.propose(1, set("k", "v"));
-  const instance = instanceName(written.instance);
-  const first = places[0].apiUrl;
-  const older = await startStub(({ url }) => {
-    if (url !== "/v1/cluster")
-      return { status: 404, body: { error: { code: "notFound", message: "nothing", path: url } } };
-    const replicas = places.map((place, i) => ({
-      ...place,
-      id: i + 1,
-      name: `dc-${i + 1}`,
-      status: "active",
-    }));
-    return {
-      status: 200,
-      body: { clusterId: cluster.replica(1).report().clusterId, epoch: 2, replica: {}, replicas },
-    };
-  });
-  t.after(() => older.close());
-  const { stdout } = await runCli(["instance", instance, "--api", older.url, "--api", first], {
-    env,
-  });
-  assert.match(stdout, /^1\tdc-1\texecuted\t/m);
-  assert.match(stdout, /^2\tdc-2\tit needs a token, .* add --api http:/m);
+test("doctor names a datacenter whose peer port a proxy blocks", async (t) => {
+  const proxy = await startStub(() => ({ status: 403, body: "<html>" }));
+  t.after(() => proxy.close());
+  const { places } = await servedCluster(t);
+  places[1].peerUrl = proxy.url;
+  const { stdout } = await runCli(["doctor", "--api", places[0].apiUrl], { env });
+  assert.match(stdout, /^ok\tdatacenter 2 \(dc-2\)\tactive, ready/m);
+  assert.match(stdout, /^BAD\tdatacenter 2 \(dc-2\) peers\tnot known: .*proxy/m);
 });
 
 test("status --check follows real replicas as they fail one after the other", async (t) => {

@@ -37,16 +37,16 @@ test("a cluster gets the newest format once every process knows it, and before t
     ),
   );
   const { peerUrl } = places[2];
-  const older = await startStub(() => ({
+  const wrongPort = await startStub(() => ({
     status: 404,
     body: { error: { code: "notFound", message: "there is nothing at this path" } },
   }));
-  t.after(() => older.close());
-  places[2].peerUrl = older.url;
+  t.after(() => wrongPort.close());
+  places[2].peerUrl = wrongPort.url;
   const without = await run("members", "upgrade");
   assert.match(
     without.stderr,
-    /Not so: dc-3 cannot be queried \(datacenter 3 cannot be queried for its status: it runs an older build, or /,
+    /Not so: dc-3 cannot be queried \(.* is not the peer port of a datacenter/,
   );
   places[2].peerUrl = peerUrl;
 

@@ -186,14 +186,13 @@ test("a token for a prefix gets its keys in all datacenters, and nothing about o
     return datacenters.map((each) => (each.status === "read" ? each.copy.value : each.status));
   };
   assert.deepEqual(await copies(), ["mine", "mine", "mine"]);
-  const handleQuery = () =>
-    Promise.reject(new EpoxyError("notFound", "this build serves no query for this path"));
-  const older = buildPeerApp(
+  const handleQuery = () => Promise.reject(new EpoxyError("notReady", "this replica is learning"));
+  const refusing = buildPeerApp(
     fakePeerDeps(fakeReplica().handle, { secrets: [peerSecret], handleQuery }),
   );
-  t.after(() => older.close());
-  places[1].peerUrl = await older.listen({ host: "127.0.0.1", port: 0 });
-  assert.deepEqual(await copies(), ["mine", "olderBuild", "mine"]);
-  await older.close();
+  t.after(() => refusing.close());
+  places[1].peerUrl = await refusing.listen({ host: "127.0.0.1", port: 0 });
+  assert.deepEqual(await copies(), ["mine", "refused", "mine"]);
+  await refusing.close();
   assert.deepEqual(await copies(), ["mine", "unreachable", "mine"]);
 });

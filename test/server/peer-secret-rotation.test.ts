@@ -85,10 +85,7 @@ test("a secret file with a comment in its first line is upgraded by the changelo
     /older builds .* sign with it .* Once it is below the secret in every datacenter/,
   );
   assert.equal(await send(early.live.peerSecrets, steps[0]), "healthOk");
-  await assert.rejects(
-    send(steps[0], early.live.peerSecrets),
-    /an older build signs with a comment in the first line of its secret file/,
-  );
+  await assert.rejects(send(steps[0], early.live.peerSecrets), /the peers' secrets differ/);
 });
 
 test("a secret that begins with # is rotated in quotes", async (t) => {

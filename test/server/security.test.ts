@@ -32,8 +32,8 @@ describe("a peer's signature", () => {
       body,
     });
     const secrets = known.map((each) => new Secret(each));
-    assert.equal(checkPeerHeaders(secrets, { path: "/", headers, wallMs: 1 }), true);
-    checkPeerBody(secrets, { path: "/", headers, body });
+    checkPeerHeaders(secrets, { path: "/", headers, wallMs: 1 });
+    checkPeerBody(secrets, { headers, body });
   };
   const spellings = [
     text,

@@ -8,7 +8,6 @@ import { encodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts"
 import { signPeerRequest } from "../../server/access/peer-signatures.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { PEER_CONTENT_TYPE, peerPath } from "../../server/peers/paths.ts";
-import { until } from "../support/steady-cluster.ts";
 import { header, health, pair, secret, two } from "./peer-pair.ts";
 
 const path = peerPath(LATEST_VERSION);
@@ -17,13 +16,6 @@ const body = Buffer.from(
 );
 const signedBy = (by: Secret) =>
   signPeerRequest({ secrets: [by], path, sender: header(two), wallMs: Date.now(), body });
-/** As version 0.1.0 signs. */
-function asBefore({
-  "epoxy-body-sha256": _,
-  ...headers
-}: Record<string, string>): Record<string, string> {
-  return headers;
-}
 
 /**
  * Begins messages of the greatest length, and never ends them. Call it before `pair`: a server that
@@ -61,37 +53,9 @@ test("an invalid signature is refused before the body has arrived", async (t) =>
   assert.equal(await statusOf(begin(port, stranger)), 401);
 });
 
-test("messages signed as by version 0.1.0 are accepted, under one shared size limit", async (t) => {
+test("a message without the hash of its body is refused before the body has arrived", async (t) => {
   const begin = strangerOf(t);
-  const { app, port, envelopes } = await pair(t, { app: { secrets: [secret] } });
-  const whole = async (headers: Record<string, string>) => {
-    const sent = {
-      method: "POST",
-      headers: { "content-type": PEER_CONTENT_TYPE, ...headers },
-      body,
-    } as const;
-    return (await fetch(`http://127.0.0.1:${port}${path}`, sent)).status;
-  };
-  assert.equal(await whole(asBefore(signedBy(secret))), 200);
-  assert.equal(await whole(asBefore(signedBy(new Secret("x".repeat(32))))), 401);
-
-  const unended = asBefore(signedBy(new Secret("x".repeat(32))));
-  const most = fixedLimits.unprovenBytesMax / fixedLimits.peerMessageBytesMax;
-  let arrived = 0;
-  app.server.on("request", () => arrived++);
-  const strangers = Array.from({ length: most }, () => begin(port, unended));
-  await until("all have arrived", () => arrived === most);
-  await until(
-    "the bound is reached",
-    async () => (await whole(asBefore(signedBy(secret)))) === 503,
-  );
-  assert.equal(await statusOf(begin(port, unended)), 503);
-  assert.equal(await whole(signedBy(secret)), 200, "a peer that sends the hash is not bounded");
-
-  strangers[0]?.destroy();
-  await until(
-    "there is capacity again",
-    async () => (await whole(asBefore(signedBy(secret)))) === 200,
-  );
-  assert.ok(envelopes.length >= 3);
+  const { port } = await pair(t, { app: { secrets: [secret] } });
+  const { "epoxy-body-sha256": _, ...headers } = signedBy(secret);
+  assert.equal(await statusOf(begin(port, headers)), 401);
 });

@@ -10,11 +10,6 @@ import { Preview } from "./value-view.tsx";
 
 const POLL_MS = 2_000;
 const FAILURES = {
-  olderBuild: {
-    tone: "neutral",
-    label: "Older build",
-    advice: "Its build cannot be queried for a key. Read the key at its own API.",
-  },
   unreachable: {
     tone: "bad",
     label: "Unreachable",
