@@ -83,9 +83,11 @@ function toolsOf({ cluster, datacenter, ledger, pass, read, replica, isolate }) 
     /**
      * Limits the bandwidth, because the transfer from a nearby source could end between two polls.
      */
-    untilMidTransfer(number) {
+    async untilMidTransfer(number) {
       cluster.network.limitBandwidth(datacenter(number), 50);
-      return until(
+      // The old keys outlast the start of a resync, so they are no sign of a transfer.
+      await until("the old data is gone", () => !mirror(number).keys.has("k01"));
+      await until(
         "the transfer is under way",
         () => mirror(number).progress === null && mirror(number).keys.has("k01"),
       );

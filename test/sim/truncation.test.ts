@@ -224,16 +224,23 @@ story("step 9: the records below a snapshot's gap are pruned, also after a resta
   await s.write(6);
   await s.leaveBehind(3);
   await s.write(60);
+  // Under the small bound its backlog would be full, and it would ignore the Commits below.
+  s.world.limits.logBytesMax *= 100;
+  await s.pass(1_000);
   s.cluster.network.healAll();
   await s.untilMidTransfer(3);
-  // It stores two Commits, and gets the many writes after them only with its snapshot.
-  s.world.limits.logBytesMax *= 100;
   const held = [1, 2].map((source) => s.refuse(source, ({ kind }) => kind === "snapshotChanges"));
-  await s.write(2, [1]);
-  await s.pass(500);
+  await s.put(1);
+  await s.until("3 stores the Commit", () => s.mirror(3).instances.size > 0, 1_000);
+  // It gets these writes only with its snapshot. A longer wait would restart the transfer, which
+  // deletes the Commit.
   held.push(s.refuse(3, ({ kind }) => kind === "commit" || kind === "shortCommit"));
-  await s.write(24, [1]);
-  await s.pass(3_000);
+  const writes = [];
+  for (let i = 0; i < 24; i++) {
+    writes.push(s.put(1, `later${i}-`));
+    await s.pass(30);
+  }
+  await Promise.all(writes);
   for (const release of held.slice(0, 2)) release();
   await s.until("3 is back", () => s.mirror(3).progress !== null);
   assert.ok(s.mirror(3).instances.size > 0);
