@@ -35,8 +35,6 @@ type request struct {
 	// The request serves a lease or a lock. It does not count against attemptsMax, and all its
 	// attempts are short, so that it outlasts two lost responses.
 	isUrgent bool
-	// It is set for a route that older releases lack, and collects the endpoints without the route.
-	olderServers map[*endpoint]bool
 
 	unknown             bool // an attempt may have been applied
 	firstSent, lastSent time.Time
@@ -111,10 +109,6 @@ func (c *Client) do(ctx context.Context, r *request) (*response, error) {
 		// attempt may have ended at the server's timeout, which is a little shorter than its own.
 		if len(c.endpoints) == 1 && !r.isUrgent && time.Since(began) > attemptTimeout*3/4 {
 			attemptTimeout = timeout
-		}
-		if failure.Code == "notFound" && r.olderServers != nil {
-			r.olderServers[e] = true
-			failure.retry = len(r.olderServers) < len(c.endpoints)
 		}
 		switch {
 		case failure.Code == "leaseNotFound":

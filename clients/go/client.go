@@ -12,7 +12,6 @@ import (
 	"context"
 	"crypto/tls"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -41,7 +40,6 @@ type Client struct {
 	cancel    context.CancelCauseFunc
 	running   sync.WaitGroup // the calls and goroutines that Close waits for
 	attempts  chan struct{}  // a semaphore
-	hasQueue  atomic.Bool    // an endpoint has served an ordered lock
 
 	mu           sync.Mutex                     // also guards the endpoints' state
 	waiters      map[waitersKey][]chan struct{} // in their order of arrival

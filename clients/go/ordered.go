@@ -92,19 +92,7 @@ func (c *Client) askQueue(ctx context.Context, lease *Lease, body object) (*resp
 	defer context.AfterFunc(lease.ctx, func() { cancel(lease.Err()) })()
 
 	r := leaseRequest(lease.id, "acquire")
-	r.body, r.olderServers = body, map[*endpoint]bool{}
+	r.body = body
 	r.isValid = func(res *response) bool { return res.OK != nil }
-	res, err := c.do(ctx, r)
-	if err == nil {
-		c.hasQueue.Store(true)
-	}
-	// While a newer server is down, the older ones are no reason to give up.
-	older := len(r.olderServers)
-	if err != nil && ctx.Err() != context.Canceled &&
-		(older == len(c.endpoints) || older > 0 && asError(err).retry && !c.hasQueue.Load()) {
-		return nil, &Error{Code: "notFound", Status: 404, unknown: r.unknown, causes: asError(err).causes,
-			Message: "Ordered needs a voter of release 0.7.0 or later: upgrade the servers, " +
-				"or leave out the option"}
-	}
-	return res, err
+	return c.do(ctx, r)
 }

@@ -131,22 +131,12 @@ test("every command's help has a valid example", () => {
   }
 });
 
-test("the unit files and the compose file run valid commands", () => {
+test("the unit files run valid commands", () => {
   const units = ["epoxy", "epoxy-server", "epoxy-worker"].map((name) =>
     textOf(`deploy/systemd/${name}.service`),
   );
   const started = units.map((unit) => /^ExecStart=(.*)$/m.exec(unit)?.[1] ?? "");
-  const composed = [
-    ...textOf("deploy/compose.yaml").matchAll(/command: \["node", "cli\/epoxy\.mjs", "(.*)"\]/g),
-  ];
-  started.push(...composed.map(([, words]) => `epoxy ${words}`));
-  assert.deepEqual(started, [
-    "epoxy start",
-    "epoxy server",
-    "epoxy worker",
-    "epoxy server",
-    "epoxy worker",
-  ]);
+  assert.deepEqual(started, ["epoxy start", "epoxy server", "epoxy worker"]);
   assert.deepEqual(complaintsOf("deploy", started.join("\n"), []), []);
 });
 

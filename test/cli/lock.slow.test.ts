@@ -177,7 +177,7 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
           "trap 'exit 0' TERM; sh worker.sh lost & wait",
         ]);
         const worker = await prints(/worker (\d+) /);
-        await client.endLease((await client.get("lost"))?.lease as string);
+        await client.revokeLease((await client.get("lost"))?.lease as string);
         assert.notEqual(await code, 0);
         assert.match(output(), /lost the lock "lost": .*revoked/);
         assert.equal(isAlive(worker), false);

@@ -1,7 +1,7 @@
 /** `client.cache` over the real routes of three datacenters in virtual time. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { type Cache, type KeyAnswer, NothingHappened } from "../../epoxy-client/src/client.ts";
+import { type Cache, type KeyResponse, NothingHappened } from "../../epoxy-client/src/client.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Key } from "../../protocol/types.ts";
 import { virtualClient, virtualRuntime } from "../support/clients.ts";
@@ -24,7 +24,7 @@ test("a cache has every write that was acknowledged before it was created, and t
   const { cluster, client } = await connect(t);
   for (let i = 0; i < 3; i++) await cluster.propose(3, set(`a/${i}`, `${i}`));
   await cluster.propose(3, set("b", "other"));
-  const changes: (readonly [KeyAnswer | null, KeyAnswer | null])[] = [];
+  const changes: (readonly [KeyResponse | null, KeyResponse | null])[] = [];
   const cache = await client.cache("a/", { change: (now, before) => changes.push([now, before]) });
   assert.deepEqual(valuesOf(cache), { "a/0": "0", "a/1": "1", "a/2": "2" });
   assert.equal(changes.length, 3);
@@ -83,14 +83,13 @@ test("a cache fails over from a stopped or partitioned datacenter, and reports i
 });
 
 test("creating a cache fails if the request is refused or aborted, or no datacenter is reachable", async (t) => {
-  const older = { code: "badRequest", message: "not known here", where: "query" };
-  const stub = virtualStub(t, () => ({ status: 400, body: { error: older } }));
+  const error = { code: "badRequest", message: "not known here", where: "query" };
+  const stub = virtualStub(t, () => ({ status: 400, body: { error } }));
   const refused = virtualClient(t, { endpoints: [stub.url] });
   const unreachable = virtualClient(t, { endpoints: ["http://down-1.test", "http://down-2.test"] });
   await assert.rejects(
     refused.cache("a"),
-    (thrown) =>
-      thrown instanceof NothingHappened && /does not know progress: upgrade/.test(thrown.message),
+    (thrown) => thrown instanceof NothingHappened && thrown.code === "badRequest",
   );
   await assert.rejects(
     unreachable.cache("a", { timeoutMs: 500 }),

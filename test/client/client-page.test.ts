@@ -1,7 +1,4 @@
-/**
- * docs/client.md documents every method, option and export of the client, and docs/compatibility.md
- * their older names.
- */
+/** docs/client.md documents every method, option and export of the client. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as exported from "../../epoxy-client/src/client.ts";
@@ -9,10 +6,8 @@ import { spansOf, textOf } from "../support/doc-blocks.ts";
 
 const page = "docs/client.md";
 const spans = spansOf(page);
-const [, olderNamesTable] = textOf("docs/compatibility.md").split("\n## Older names");
-const olderNames = olderNamesTable.match(/(?<=^\| `)[^`]+(?=`)/gm);
 const methodsOnPage = new Set(
-  [...spans, ...olderNames].flatMap((span) => /^client\.(\w+)\(/.exec(span)?.slice(1) ?? []),
+  spans.flatMap((span) => /^client\.(\w+)\(/.exec(span)?.slice(1) ?? []),
 );
 const isOnPage = (name: string) =>
   spans.some((span) => span === name || span.startsWith(`${name}(`));
@@ -50,7 +45,7 @@ test("the client's page documents every option in the section of its method", as
   const client = newClient();
   t.after(() => client.close());
   const text = textOf(page);
-  const exempt = new Set(["timeoutMs", "signal", ...olderNames]);
+  const exempt = new Set(["timeoutMs", "signal"]);
   const missing: string[] = [];
   const sections = [
     ...text.matchAll(/^### `(?:client\.)?(\w+)\((.*)options.*\n([\s\S]*?)(?=^#)/gm),

@@ -11,7 +11,7 @@ import { startFaultyProxy } from "../support/faulty-proxy.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { bytes, codeOf, formed, until } from "../support/virtual-cluster.ts";
 import { virtualNetwork } from "../support/virtual-network.ts";
-import { virtualDatacenters, withoutFirstWrite } from "../support/virtual-servers.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 const { sleep } = virtualClock;
 const ttlMs = 3_600_000;
@@ -21,12 +21,9 @@ const token = "the-token-of-one-team";
 const tokens = [{ scope: "write", token: new Secret(token), prefix: "team/" }];
 const key = "team/k";
 
-/** Datacenter 3 has a server that does not know `firstWrite`. */
 async function start(t, options) {
-  let apps = 0;
-  const prepare = (app) => ++apps === 3 && withoutFirstWrite(app);
-  const { cluster, servers, urlOf } = await virtualDatacenters(t, { tokens }, prepare, options);
-  const [current, old] = await Promise.all(
+  const { cluster, servers, urlOf } = await virtualDatacenters(t, { tokens }, undefined, options);
+  const [current, other] = await Promise.all(
     [1, 3].map((at) => startFaultyProxy(t, urlOf(at), { network: virtualNetwork })),
   );
   const connect = (proxies, given = {}) =>
@@ -34,7 +31,7 @@ async function start(t, options) {
   return {
     cluster,
     current,
-    old,
+    other,
     connect,
     observer: connect([{ url: urlOf(2) }]),
     leases: async () => (await cluster.replica(1).leases(null, 100)).entries.length,
@@ -77,7 +74,7 @@ test("step 31: a retry gets the first lease and result, and a failed condition s
   assert.equal(await leases(), 2);
 });
 
-test("step 31: a refused first write grants nothing, and does not make its server look old", async (t) => {
+test("step 31: a refused first write grants nothing", async (t) => {
   const { grant, connect, current, leases } = await start(t);
   for (const [firstWrite, code] of [
     [{ key: "other", value: "a" }, "forbidden"],
@@ -115,45 +112,28 @@ const calls = {
   "an election": async (client) => (await client.elect(key, "v", { ttlMs, waitMs: 0 })).token,
 };
 for (const [name, run] of Object.entries(calls))
-  test(`step 32: ${name} writes once when it fails over between a current and an older server`, async (t) => {
-    const { connect, current, old, observer } = await start(t);
+  test(`step 31: ${name} writes once when it fails over`, async (t) => {
+    const { connect, current, other, observer } = await start(t);
     let version = 1;
-    for (const [order, faults, oldFaults] of [
-      [[old], [], []],
-      [[current, old], ["loseResponse"], []],
-      [[current, old], [502], []],
-      [[old, current], [], ["none", "loseResponse"]],
-      [[current, old], ["hold"], []],
+    for (const [order, faults, otherFaults] of [
+      [[current, other], ["loseResponse"], []],
+      [[current, other], [502], []],
+      [[other, current], [], ["loseResponse"]],
+      [[current, other], ["hold"], []],
     ]) {
       failGrants(current, ...faults);
-      failGrants(old, ...oldFaults);
-      assert.equal(await run(connect(order, { hedge: "all" })), version, `${faults}/${oldFaults}`);
+      failGrants(other, ...otherFaults);
+      assert.equal(
+        await run(connect(order, { hedge: "all" })),
+        version,
+        `${faults}/${otherFaults}`,
+      );
       const found = await observer.get(key);
       assert.equal(found.version, version);
       assert.ok(await observer.revokeLease(found.lease));
       version += 2;
     }
   });
-
-test("step 32: a write that only an older server could confirm has an unknown outcome", async (t) => {
-  const { connect, current, old, observer } = await start(t);
-  const client = connect([current, old], { timeoutMs: 1_000 });
-  const loseCurrent = () => failGrants(current, "loseResponse", ...Array(1_000).fill(429));
-  loseCurrent();
-  await assert.rejects(client.put(key, "v", { ttlMs }), { name: "OutcomeUnknown" });
-  assert.equal((await observer.get(key)).value, "v");
-  loseCurrent();
-  const { token } = await connect([current, old]).elect("team/job", "v", { ttlMs: 4_000 });
-  assert.equal(token, 3, "the candidate waits for the expiry of its own first lease");
-});
-
-test("step 32: a candidate keeps waiting while only an older server confirms its write", async (t) => {
-  const { connect, current, old } = await start(t);
-  failGrants(current, "loseResponse", ...Array(1_000).fill(429));
-  const client = connect([current, old], { timeoutMs: 1_000 });
-  const { token } = await client.elect(key, "v", { ttlMs: 6_000 });
-  assert.equal(token, 3);
-});
 
 for (const [name, run] of Object.entries(calls))
   test(`step 31: ${name} that took the last lease gets its result after a lost response`, async (t) => {

@@ -1,7 +1,4 @@
-/**
- * The routes of a server over a map of keys, behind what may stand before them: an older version's
- * list of paths, or a proxy.
- */
+/** The routes of a server over a map of keys, behind a proxy. */
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -19,9 +16,6 @@ export type FrontOptions = {
   /** The connection is dropped in place of the response to the nth request, which was executed. */
   readonly dropsResponse?: (nth: number) => boolean | Promise<boolean>;
 };
-
-/** A server of before `/v1/reads` has nothing there. */
-export const withoutReads = (url: string): string => url.replace("/v1/reads", "/v1/nothing-here");
 
 export async function startFront(
   t: { after(run: () => unknown): void },

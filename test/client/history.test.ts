@@ -7,7 +7,7 @@ import { rollBack } from "../../epoxy-client/src/history/rollback.ts";
 import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 async function serve(t, prepare = undefined, options = undefined) {
   const served = await virtualDatacenters(t, {}, prepare, options);
@@ -221,7 +221,7 @@ test("a cluster of format 6 takes times from idempotency keys, and rolls back", 
   );
 });
 
-test("bad input is refused, and an older server is named", async (t) => {
+test("bad input is refused", async (t) => {
   const { client, servers } = await serve(t);
   for (const query of [
     "limit=0",
@@ -242,12 +242,4 @@ test("bad input is refused, and an older server is named", async (t) => {
     );
   for (const version of [0, 1.5, "1", undefined])
     await assert.rejects(client.rollback("k", version), TypeError);
-  const { url } = virtualStub(t, () => ({
-    status: 404,
-    body: { error: { code: "notFound", message: "there is no such path" } },
-  }));
-  await assert.rejects(virtualClient(t, { endpoints: [url] }).history("k"), {
-    endpoint: url,
-    message: /upgrade that server/,
-  });
 });

@@ -1,22 +1,14 @@
-/**
- * A stream that is quiet: calm where its server is there, dead where it is not, or where it
- * promised to say something.
- */
+/** A stream without heartbeats is dead, whether or not its server is reachable. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
 import { IdleTimeout, withIdleTimeout } from "../../epoxy-client/src/watch/idle-timeout.ts";
 
-type Server = { isThere: boolean; heartbeatMs: number };
-
 /**
  * How long a stream without a piece is taken for a calm one, in milliseconds; null: for a minute at
  * least.
  */
-async function idleTimeoutOf(
-  t: TestContext,
-  { isThere, heartbeatMs }: Server,
-): Promise<number | null> {
+async function idleTimeoutOf(t: TestContext, isThere: boolean): Promise<number | null> {
   t.mock.timers.enable({ apis: ["setTimeout"] });
   t.after(() => t.mock.timers.reset());
   const never = {
@@ -30,7 +22,6 @@ async function idleTimeoutOf(
     isThere: async () => isThere,
     isCutOff: async () => false,
     isSuspected: () => false,
-    heartbeatMs,
   });
   void reading.next().catch((error) => (ended = error));
   for (let ms = 0; ms < 60_000; ms += 500) {
@@ -44,33 +35,9 @@ async function idleTimeoutOf(
   return null;
 }
 
-const servers: readonly { readonly name: string; readonly server: Server; readonly ms: number }[] =
-  [
-    {
-      name: "whose server is unreachable",
-      server: { isThere: false, heartbeatMs: 3_000 },
-      ms: 5_000,
-    },
-    {
-      name: "whose older server is unreachable",
-      server: { isThere: false, heartbeatMs: Number.NaN },
-      ms: 5_000,
-    },
-    {
-      name: "whose server is reachable and announced heartbeats",
-      server: { isThere: true, heartbeatMs: 3_000 },
-      ms: 5_000,
-    },
-    {
-      name: "whose older server is reachable and sends a heartbeat every 15 s",
-      server: { isThere: true, heartbeatMs: Number.NaN },
-      ms: 20_000,
-    },
-  ];
-for (const { name, server, ms } of servers) {
-  test(`a quiet stream ${name} times out after ${ms / 1_000} s`, async (t) =>
-    assert.equal(await idleTimeoutOf(t, server), ms));
-}
+for (const isThere of [false, true])
+  test(`a quiet stream whose server is ${isThere ? "" : "un"}reachable times out after 5 s`, async (t) =>
+    assert.equal(await idleTimeoutOf(t, isThere), 5_000));
 
 test("passes chunks through in order until the stream ends", async () => {
   const pieces = async function* () {

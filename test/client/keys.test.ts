@@ -1,14 +1,11 @@
-/**
- * One key by the client: in a path where that is safe, in a body else, by the older paths at an
- * older server. All give the same.
- */
+/** The client names a key in the path where that is safe, and otherwise in the body. */
 
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { NothingHappened, RequestError } from "../../epoxy-client/src/client.ts";
 import { type Reply, startStub } from "../cli/api-stub.ts";
 import { steadyClient, steadyRuntime } from "../support/clients.ts";
-import { type FrontOptions, startFront, withoutReads } from "./front.ts";
+import { type FrontOptions, startFront } from "./front.ts";
 
 async function connect(t: TestContext, options: FrontOptions = {}) {
   const front = await startFront(t, options);
@@ -24,17 +21,10 @@ async function connect(t: TestContext, options: FrontOptions = {}) {
 const ways: readonly {
   readonly name: string;
   readonly key: string;
-  readonly options?: FrontOptions;
 }[] = [
   { name: "in the path", key: "user.7" },
   { name: "in the body", key: "user/7" },
-  { name: "at an older server", key: "user/7", options: { change: withoutReads } },
   { name: "that is a dot segment", key: ".." },
-  {
-    name: "that is a dot segment, at an older server",
-    key: "..",
-    options: { change: withoutReads },
-  },
 ];
 
 const thrownBy = async (pending: Promise<unknown>): Promise<RequestError> => {
@@ -84,7 +74,7 @@ for (const { name, key, options } of ways) {
         [absent.outcome, absent.code, absent.status, absent.endpoint, absent.details],
         ["nothing", "notFound", 404, url, { version: 0 }],
       );
-      assert.deepEqual(absent.answer, {
+      assert.deepEqual(absent.response, {
         error: { code: "notFound", message: "there is no such key", version: 0 },
       });
       await client.put(key, "Ada");
@@ -98,7 +88,7 @@ for (const { name, key, options } of ways) {
             ["preconditionFailed", 412, url, message],
           );
           assert.deepEqual(lost.details, { current: "Ada", version: 1 });
-          assert.deepEqual(lost.answer, {
+          assert.deepEqual(lost.response, {
             error: { code: "preconditionFailed", message },
             current: "Ada",
             version: 1,
@@ -147,18 +137,6 @@ test("writes a value of the maximum size, even if JSON escapes every character",
     await client.put("large/one", value);
     assert.ok((await client.get("large/one"))?.value === value, character);
   }
-});
-
-test("a feature that a server lacks is not probed on every call, but again later", async (t) => {
-  const { client, clock, seen } = await connect(t, { change: withoutReads });
-  for (let n = 0; n < 3; n++) await client.get("user/7");
-  assert.deepEqual(
-    seen.map(({ url }) => url),
-    ["/v1/reads", "/v1/kv/user%2F7", "/v1/kv/user%2F7", "/v1/kv/user%2F7"],
-  );
-  clock.aheadMs = 61_000;
-  await client.get("user/7");
-  assert.equal(seen[4]?.url, "/v1/reads");
 });
 
 test("a read falls back to GET behind a gateway that blocks POST", async (t) => {
@@ -212,18 +190,3 @@ for (const { name, change } of proxies) {
     });
   });
 }
-
-test("an older server behind a path-rewriting proxy is not trusted when it responds for another key", async (t) => {
-  const front = await startFront(t, {
-    change: (url) => withoutReads(proxies[1]?.change(url) ?? ""),
-  });
-  // Bounded by attempts, because the last attempt before a deadline may time out unsent, and the
-  // call then fails with that error.
-  const client = steadyClient({ endpoints: [front.url], maxAttempts: 3 });
-  t.after(() => client.close());
-  await client.put("plain", "another's");
-  await assert.rejects(client.get("x/../plain"), {
-    name: "NothingHappened",
-    code: "foreignAnswer",
-  });
-});

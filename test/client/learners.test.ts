@@ -32,7 +32,7 @@ function replyOf(name: string, role: string, { method, url }) {
   if (role === "proxy") return { status: 502, body: "bad gateway" };
   if (role === "voter" || url === "/healthz") return { status: 200, headers, body };
   if (url === "/readyz") return refuse({}, role === "learner" ? { "epoxy-serves": "reads" } : {});
-  if (method !== "GET" || (role === "old learner" && !url.endsWith("read=local"))) return refuse();
+  if (method !== "GET") return refuse();
   if (key === "absent")
     return { status: 404, headers, body: { error: { code: "notFound", version: 0 } } };
   return key === "busy" ? refuse({ reason: "needsVoter" }) : { status: 200, headers, body };
@@ -141,16 +141,6 @@ test("CLIENT 12: a learner is ready again after an outage, and a proxy's error d
   await sleep(15_000);
   assert.equal(await routeOf(() => client.get("k")), "edge");
   assert.equal(await write(), "core");
-});
-
-test("a learner of 0.4.0 keeps only the local reads, even with readFromLearners", async (t) => {
-  const roles = { edge: "old learner", core: "voter" };
-  const { client, routeOf, write } = stage(t, roles, { readFromLearners: true });
-  assert.equal(await client.getReservation("k"), "core");
-  await sleep(5_000);
-  assert.equal(await routeOf(() => client.get("k")), "core");
-  assert.equal(await write(), "core");
-  assert.equal(await routeOf(() => client.get("k", { read: "local" })), "edge");
 });
 
 test("CLIENT 15: with only a learner, each error names its remedy, and a promotion ends the retries", async (t) => {

@@ -58,10 +58,10 @@ test("a lease renews itself, and its keys are deleted when it is revoked", async
   await client.put("a/b", new Uint8Array([255]), { lease: lease.id, ifAbsent: true });
   await client.checkAndSet("c", { expectOneOf: [null] }, "3", { lease });
   await pause(9_000);
-  assert.deepEqual([lease.isSure(), lease.signal.aborted], [true, false]);
+  assert.deepEqual([lease.isValid(), lease.signal.aborted], [true, false]);
   assert.equal((await clientOf(2).get("a"))?.lease, lease.id);
-  await lease.end();
-  assert.deepEqual([lease.isSure(), lease.signal.aborted], [false, true]);
+  await lease.revoke();
+  assert.deepEqual([lease.isValid(), lease.signal.aborted], [false, true]);
   for (const key of ["a", "a/b", "c"]) assert.equal(await client.get(key), null, key);
   await assert.rejects(client.put("a", "1", { lease }), {
     name: "NothingHappened",
@@ -95,10 +95,10 @@ test("a partitioned holder's lease becomes invalid before its keys are deleted, 
   servers[0].isPaused = true;
   const second = await other.elect("primary", "tokyo", { ttlMs: 60_000 });
   const passedMs = nowMs() - partitionedMs;
-  assert.deepEqual([first.isSure(), first.signal.aborted, second.isSure()], [false, true, true]);
+  assert.deepEqual([first.isValid(), first.signal.aborted, second.isValid()], [false, true, true]);
   assert.ok(passedMs > 2_900 && passedMs < 8_000, `after ${passedMs} ms`);
   assert.ok(second.token > first.token, `${first.token}, then ${second.token}`);
-  await second.end();
+  await second.revoke();
   await until("the observer has seen every change", () => leaders.length >= 4);
   watching.abort();
   await following;
@@ -110,11 +110,11 @@ test("a lock has one holder at a time, and is released when the holder's functio
   let inside = 0;
   const tokens: number[] = [];
   const work = async (datacenter: number) =>
-    clientOf(datacenter).lock("lock", { ttlMs: 10_000 }, async ({ token, isSure }) => {
+    clientOf(datacenter).lock("lock", { ttlMs: 10_000 }, async ({ token, isValid }) => {
       assert.equal(++inside, 1);
       tokens.push(token);
       await pause(50);
-      assert.ok(isSure());
+      assert.ok(isValid());
       inside--;
       if (datacenter === 2) throw new Error("the work failed");
       return datacenter;
@@ -150,12 +150,12 @@ test("an owner that restarts moves its key to its new lease", async (t) => {
     version: 2,
     token: 2,
   });
-  await old.end();
+  await old.revoke();
   assert.deepEqual(await clientOf(2).reserve("name", "grace", { lease: old }), {
     owner: "ada",
     isMine: false,
   });
-  await now.end();
+  await now.revoke();
   const lease = await client.lease();
   assert.deepEqual(await clientOf(3).reserve("name", "grace", { lease }), {
     owner: "grace",
@@ -163,7 +163,7 @@ test("an owner that restarts moves its key to its new lease", async (t) => {
     version: 4,
     token: 4,
   });
-  await lease.end();
+  await lease.revoke();
 });
 
 test("a lease outlives the loss of the datacenter that renews it", async (t) => {
@@ -173,7 +173,7 @@ test("a lease outlives the loss of the datacenter that renews it", async (t) => 
   await client.put("a", "1", { lease });
   servers[0].isPaused = true;
   await pause(13_000);
-  assert.deepEqual([lease.isSure(), lease.signal.aborted], [true, false]);
+  assert.deepEqual([lease.isValid(), lease.signal.aborted], [true, false]);
   assert.equal((await client.get("a"))?.lease, lease.id);
 });
 
@@ -196,9 +196,9 @@ test("a lease counts from when its request was sent, also if the machine was sus
   );
   const first = await client.lease({ ttlMs });
   aheadMs += 43 * minuteMs;
-  assert.equal(first.isSure(), true, "58 minutes of 60");
+  assert.equal(first.isValid(), true, "58 minutes of 60");
   aheadMs += minuteMs;
-  assert.equal(first.isSure(), false, "59 minutes of 60");
+  assert.equal(first.isValid(), false, "59 minutes of 60");
 
   // Almost a third of the TTL has passed when the response arrives, so the first renewal follows
   // soon.
@@ -209,12 +209,12 @@ test("a lease counts from when its request was sent, also if the machine was sus
   await client.get("a");
   aheadMs += 30 * minuteMs;
   assert.equal(
-    second.isSure(),
+    second.isValid(),
     true,
     "40 minutes since the renewal was sent, and 60 since the grant",
   );
   aheadMs += 19 * minuteMs;
-  assert.equal(second.isSure(), false, "59 minutes of 60 since the renewal was sent");
+  assert.equal(second.isValid(), false, "59 minutes of 60 since the renewal was sent");
 });
 
 test("a long lease notifies its holder within minutes of a suspension that has outlasted it", async (t) => {
@@ -248,13 +248,13 @@ test("a lease that has become invalid stays so, even if a renewal in flight succ
       if (!response.includes('{"ttlMs"')) return;
       // The first period is over, but only two thirds of the one that this renewal began.
       aheadMs += (2 * ttlMs) / 3;
-      wasValid = lease.isSure();
+      wasValid = lease.isValid();
     },
   );
   const lease: Lease = await client.lease({ ttlMs, timeoutMs: ttlMs });
   await until("the renewal succeeds", () => wasValid !== null);
   await client.get("a");
-  assert.deepEqual([wasValid, lease.isSure()], [false, false]);
+  assert.deepEqual([wasValid, lease.isValid()], [false, false]);
   await until("the holder is notified", () => lease.signal.aborted);
 });
 

@@ -2,13 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NothingHappened } from "../../epoxy-client/src/client.ts";
 import { type Reply, startStub } from "../cli/api-stub.ts";
 import { steadyClient } from "../support/clients.ts";
 
 test("limits are sent with the add, and the sum is its result", async (t) => {
   const results = [{ ok: true, value: "3", version: 4 }];
-  let reply: Reply = { status: 200, body: { instance: "1.7", path: "fast", results } };
+  const reply: Reply = { status: 200, body: { instance: "1.7", path: "fast", results } };
   const stub = await startStub(() => reply);
   const client = steadyClient({ endpoints: [stub.url] });
   t.after(async () => {
@@ -25,16 +24,4 @@ test("limits are sent with the add, and the sum is its result", async (t) => {
       message: /^max must be a whole number/,
     });
   assert.equal(stub.seen.length, 1);
-
-  reply = {
-    status: 400,
-    body: {
-      error: { code: "badRequest", message: "commands[0] has a field that is not known: max" },
-    },
-  };
-  await assert.rejects(client.add("k", 1, { max: 5 }), (thrown) => {
-    assert.ok(thrown instanceof NothingHappened);
-    assert.match(thrown.message, /does not know limits of add: upgrade it$/);
-    return true;
-  });
 });

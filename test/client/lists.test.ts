@@ -5,11 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  type ListAllOptions,
-  NothingHappened,
-  OutcomeUnknown,
-} from "../../epoxy-client/src/client.ts";
+import { type ListAllOptions, OutcomeUnknown } from "../../epoxy-client/src/client.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { withoutLiveIndex } from "../proposals/store-harness.ts";
@@ -134,43 +130,4 @@ test("a deletion whose response was lost, and which is executed much later, leav
   assert.deepEqual((await client.list({ prefix: "a/" })).entries, [
     { key: "a/1", value: "new", version: 3 },
   ]);
-});
-
-test("a server that does not know an option refuses it, and the error names the option", async (t) => {
-  const unknown = {
-    code: "badRequest",
-    message: "the query has a parameter that is not known here; known: prefix, limit, cursor",
-    where: "query",
-  };
-  const stub = await startStub(({ url }) => {
-    const isKnown = [...new URL(url, "http://x").searchParams.keys()].every((name) =>
-      ["prefix", "limit", "cursor", "after"].includes(name),
-    );
-    return isKnown
-      ? { status: 200, body: { entries: [], cursor: null } }
-      : { status: 400, body: { error: unknown } };
-  });
-  const client = steadyClient({ endpoints: [stub.url] });
-  t.after(async () => {
-    await client.close();
-    await stub.close();
-  });
-  const calls: Record<string, () => Promise<unknown>> = {
-    delimiter: () => client.list({ delimiter: "/" }),
-    read: () => client.list({ keysOnly: false }),
-    keysOnly: () => client.list({ keysOnly: true }),
-    countOnly: () => client.count(),
-    key: () => client.watch({ key: "a" }).next(),
-    previous: () => client.watch({ previous: true }).next(),
-  };
-  for (const [name, call] of Object.entries(calls)) {
-    await assert.rejects(call(), (thrown) => {
-      assert.ok(thrown instanceof NothingHappened, name);
-      assert.match(
-        thrown.message,
-        new RegExp(`If the server is older than this client, it does not know ${name}: upgrade it`),
-      );
-      return true;
-    });
-  }
 });

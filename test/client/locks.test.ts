@@ -9,7 +9,7 @@ import { describe, type TestContext, test } from "node:test";
 import type {
   Client,
   ClientOptions,
-  Holding,
+  LockHandle,
   LossReason,
   RequestError,
 } from "../../epoxy-client/src/client.ts";
@@ -21,7 +21,7 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { virtualNetwork } from "../support/virtual-network.ts";
-import { virtualDatacenters, withoutFirstWrite } from "../support/virtual-servers.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 /** No lease expires or is renewed within a test, so neither can explain what the test sees. */
@@ -32,8 +32,8 @@ const tokens = [
   { scope: "write" as const, token: new Secret(teamToken), prefix: "team/" },
 ];
 
-async function stage(t: TestContext, prepare?: typeof withoutFirstWrite) {
-  const { cluster, urlOf } = await virtualDatacenters(t, { tokens }, prepare);
+async function stage(t: TestContext) {
+  const { cluster, urlOf } = await virtualDatacenters(t, { tokens });
   const connect = (endpoints: readonly string[], options: Partial<ClientOptions> = {}): Client =>
     virtualClient(t, { endpoints, token: adminToken, ...options });
   return {
@@ -44,9 +44,9 @@ async function stage(t: TestContext, prepare?: typeof withoutFirstWrite) {
   };
 }
 
-async function lossOf({ signal, isSure }: Holding): Promise<LossReason> {
+async function lossOf({ signal, isValid }: LockHandle): Promise<LossReason> {
   await until("the holder is notified", () => signal.aborted);
-  assert.equal(isSure(), false);
+  assert.equal(isValid(), false);
   assert.equal(signal.reason.name, "AbortError");
   return signal.reason;
 }
@@ -78,20 +78,20 @@ describe("a holder", () => {
     await operator.delete("team/a");
     await operator.put("team/b", "paris");
     await operator.put("team/c", "paris", { lease: await operator.lease(long) });
-    await operator.endLease(await leaseOf("d"));
+    await operator.revokeLease(await leaseOf("d"));
     const losses = await Promise.all([deleted, overwritten, retaken, revoked].map(lossOf));
     assert.deepEqual(
       losses.map(({ why }) => why),
       ["deleted", "replaced", "replaced", "deleted"],
     );
-    assert.deepEqual([kept.isSure(), kept.signal.aborted], [true, false]);
-    await assert.rejects(retaken.end(), { why: "replaced" });
+    assert.deepEqual([kept.isValid(), kept.signal.aborted], [true, false]);
+    await assert.rejects(retaken.release(), { why: "replaced" });
     assert.notEqual(
       await operator.get("team/c"),
       null,
       "the former holder does not delete the key of the next one",
     );
-    await kept.end();
+    await kept.release();
     assert.equal(await operator.get("team/kept"), null);
   });
 
@@ -133,7 +133,7 @@ describe("a holder", () => {
       const client = createClient({ endpoints: ["${places[0].apiUrl}"], token: "${adminToken}", timeoutMs: 60000 });
       const options = { ttlMs: 3600000, keepProcessAlive: true };
       const untilEnded = async (handle) => {
-        setTimeout(() => handle.end(), 100).unref();
+        setTimeout(() => handle.release(), 100).unref();
         await new Promise((resolve) => handle.signal.addEventListener("abort", resolve));
         console.log(handle.signal.reason.why);
       };
@@ -169,7 +169,7 @@ describe("a waiter", () => {
     );
     await virtualClock.sleep(500);
     cluster.isolate(1);
-    await leadership.end();
+    await leadership.release();
     await until(
       "the standby leads, and the observer knows",
       () => leaders.at(-1) === "tokyo",
@@ -193,8 +193,8 @@ describe("a waiter", () => {
     await until("it retries the grant", () => retries.length >= 3);
     proxy.fault = (request) => (request.includes("/v1/watch") ? 429 : "none");
     await until("it retries the watch", () => retries.some(({ status }) => status === 429));
-    await leadership.end();
-    assert.ok((await elected).isSure());
+    await leadership.release();
+    assert.ok((await elected).isValid());
     await until("the observer knows", () => leaders.at(-1) === "tokyo");
   });
 
@@ -223,17 +223,21 @@ describe("a waiter", () => {
   });
 
   test("does not wait for itself when the response to its write is lost", async (t) => {
-    // first-write.test.ts has the write that is sent with the grant.
-    const { connect, urlOf } = await stage(t, withoutFirstWrite);
+    // The key is held at first, so that this write is not sent with the grant.
+    const { at, connect, urlOf } = await stage(t);
+    const holder = await at(1).elect("primary", "tokyo", long);
     const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     let writes = 0;
     proxy.fault = (request) =>
       request === "POST /v1/proposals" && ++writes <= 2 ? "loseResponse" : "none";
-    const leadership = await connect([proxy.url], { maxAttempts: 1 }).elect("primary", "paris", {
+    const elected = connect([proxy.url], { maxAttempts: 1 }).elect("primary", "paris", {
       ...long,
       waitMs: 30_000,
     });
-    assert.deepEqual([leadership.token, leadership.isSure(), writes], [1, true, 3]);
+    await until("it waits", () => proxy.seen.some((request) => request.includes("/v1/watch")));
+    await holder.release();
+    const leadership = await elected;
+    assert.deepEqual([leadership.token, leadership.isValid(), writes], [3, true, 3]);
   });
 
   test("is warned when the key has no lease and will never be free", async (t) => {
@@ -260,10 +264,10 @@ describe("a waiter", () => {
       request.includes("/v1/watch") && virtualClock.sleep(60_000, resumed.signal);
     const waiter = connect([proxy.url]).elect("job", "waiter", long);
     await until("it waits", () => proxy.seen.some((request) => request.includes("/v1/watch")));
-    await first.end();
+    await first.release();
     const second = await worker.elect("job", "second", { ...long, waitMs: 0 });
     resumed.abort();
-    await second.end();
+    await second.release();
     assert.ok((await waiter).token > second.token);
   });
 
@@ -288,7 +292,7 @@ describe("an observer", () => {
     const leaders = observe(at(1, 3), "primary");
     await until("it knows the leader", () => leaders.length > 0);
     cluster.isolate(1);
-    await leadership.end();
+    await leadership.release();
     await cluster.propose(2, { kind: "forget", key: "primary" as Key, version: 2 });
     await until("it knows that there is none", () => leaders.length > 1);
     assert.deepEqual(leaders, ["paris", null]);
@@ -322,7 +326,7 @@ describe("close", () => {
     await client.close();
     assert.equal(await other.get("primary"), null);
     assert.equal((await lossOf(leadership)).why, "closed");
-    await Promise.all([leadership.end(), waiter]);
+    await Promise.all([leadership.release(), waiter]);
     assert.equal((await other.get("worker"))?.value, "paris");
   });
 
@@ -362,8 +366,8 @@ describe("a lease", () => {
     proxy.fault = () => "loseResponse";
     for (const call of [
       () => client.renewLease(one.id),
-      () => client.endLease(one.id),
-      () => two.end(),
+      () => client.revokeLease(one.id),
+      () => two.revoke(),
     ])
       await assert.rejects(call, { name: "OutcomeUnknown" }, String(call));
     assert.deepEqual(
@@ -378,7 +382,7 @@ describe("a lease", () => {
     proxy.fault = (request) => (request.endsWith("/renew") ? 403 : "none");
     const refused = await connect([proxy.url]).lease({ ttlMs: 9_000 });
     const revoked = await at(1).lease({ ttlMs: 20_000 });
-    await at(2).endLease(revoked.id);
+    await at(2).revokeLease(revoked.id);
     await until("both are lost", () => refused.signal.aborted && revoked.signal.aborted);
     const { why, cause } = refused.signal.reason;
     assert.deepEqual([why, cause.status, revoked.signal.reason.why], ["expiring", 403, "revoked"]);

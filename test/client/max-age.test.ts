@@ -3,9 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { FastifyInstance } from "fastify";
 import { type Client, NothingHappened } from "../../epoxy-client/src/client.ts";
-import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -114,72 +112,4 @@ test("an invalid maxAgeMs is a TypeError, and nothing is sent", async (t) => {
   });
   await assert.rejects(client.list({ maxAgeMs, read: "local" }), TypeError);
   assert.deepEqual(stub.seen, []);
-});
-
-test("a server of 0.1.0, whose refusal does not name maxAgeMs, gets a linearizable read", async (t) => {
-  const makeOld = (app: FastifyInstance) =>
-    app.addHook("preHandler", async ({ originalUrl }) => {
-      if (originalUrl.includes("maxAgeMs"))
-        throw new EpoxyError(
-          "badRequest",
-          "the query has a parameter that is not known here; known: read",
-          { where: "query" },
-        );
-    });
-  const { urlOf } = await virtualDatacenters(t, {}, makeOld);
-  const client = virtualClient(t, { endpoints: [urlOf(2)], maxAttempts: 1 });
-  await client.put("plain", "v");
-  assert.deepEqual(await client.get("plain", { maxAgeMs }), {
-    key: "plain",
-    value: "v",
-    version: 1,
-    read: "linearizable",
-  });
-});
-
-test("a server that does not know maxAgeMs gets a linearizable read, and the option again after a minute", async (t) => {
-  let isOld = true;
-  let refused = 0;
-  const makeOld = (app: FastifyInstance) =>
-    app.addHook("preHandler", async (request) => {
-      const { originalUrl, body = null } = request;
-      if (!isOld || !`${originalUrl}${JSON.stringify(body)}`.includes("maxAgeMs")) return;
-      refused++;
-      // An older server names the option only in its message.
-      const [where, what] = body === null ? ["query", "parameter"] : ["body", "field"];
-      throw new EpoxyError(
-        "badRequest",
-        `the ${where} has a ${what} that is not known here: "maxAgeMs"; known: read`,
-        { where },
-      );
-    });
-  const { cluster, urlOf } = await virtualDatacenters(t, {}, makeOld);
-  const connect = () => virtualClient(t, { endpoints: [urlOf(2)], maxAttempts: 1 });
-  const client = connect();
-  const keys = ["plain", "in/body"];
-  for (const key of keys) await client.put(key, "v");
-  const expected = keys.map((key) => ({ key, value: "v", version: 1, read: "linearizable" }));
-  for (const each of expected) assert.deepEqual(await connect().get(each.key, { maxAgeMs }), each);
-  assert.equal((await connect().list({ maxAgeMs })).read, "linearizable");
-  assert.equal(await connect().count({ maxAgeMs }), 2);
-  assert.equal(refused, 4);
-  assert.deepEqual(
-    await Promise.all(keys.map((key) => client.get(key, { maxAgeMs }))),
-    expected,
-    "multiplexed",
-  );
-  refused = 0;
-  assert.deepEqual(await client.get("plain", { maxAgeMs }), expected[0]);
-  assert.equal(refused, 0, "the client remembers the refusal");
-
-  cluster.isolate(2);
-  await assert.rejects(
-    client.list({ maxAgeMs }),
-    NothingHappened,
-    "the fallback is not a local read",
-  );
-  cluster.heal();
-  isOld = false;
-  await sleep(60_000);
-  await warmUp(client);
 });

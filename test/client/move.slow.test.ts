@@ -268,7 +268,7 @@ test("held locks, semaphores and leaders are neither moved nor overwritten", asy
       const { done, skipped } = await run();
       assert.deepEqual([done, skipped.lock?.count, skipped.leased?.keys], [1, 5, ["a/leader"]]);
       assert.deepEqual(await stored("a/"), locks);
-      await leader.end();
+      await leader.release();
       assert.equal((await run({ includesLeased: true })).skipped.lock?.count, 5);
       assert.equal(
         (await run({ from: "c/", to: "a/", includesLeased: true, ifExists: "overwrite" })).skipped

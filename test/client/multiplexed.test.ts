@@ -89,14 +89,14 @@ function outcomeOf(url: string, settled: PromiseSettledResult<unknown>): unknown
   const { reason } = settled;
   assert.ok(reason instanceof RequestError || reason instanceof TypeError, String(reason));
   if (reason instanceof TypeError) return reason.message;
-  const { name, code, status, message, details, answer: response, endpoint } = reason;
+  const { name, code, status, message, details, response, endpoint } = reason;
   return {
     name,
     code,
     status,
     message: message.replace(url, "URL"),
     details,
-    answer: response,
+    response,
     isHere: endpoint === url,
   };
 }

@@ -108,23 +108,6 @@ test("a watch fails with otherCluster on a restored cluster", async (t) => {
   await assert.rejects(client.watch().next(), { code: "otherCluster" });
 });
 
-test("accepts responses from older servers, which send no cluster id", async (t) => {
-  const old = await startStub(() => ({
-    status: 200,
-    body: { instance: "1.7", results: [{ ok: true, version: 1 }] },
-  }));
-  t.after(() => old.close());
-  const server = await serverOf(t, "ours");
-  const client = clientOf(t, [server.url, old.url]);
-  await client.put("k", "1");
-  await server.app.close();
-  await client.put("k", "2");
-  assert.equal(
-    old.seen.filter(({ method }) => method === "POST").at(-1)?.headers["epoxy-cluster"],
-    "ours",
-  );
-});
-
 test("a write that another cluster acknowledged has an unknown outcome", async (t) => {
   let id = "ours";
   const stub = await startStub(() => ({

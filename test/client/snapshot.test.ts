@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
 import { Secret } from "../../server/access/secret.ts";
-import { parseQuery } from "../../server/http/json.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
@@ -151,8 +150,8 @@ test("another server of the datacenter continues a snapshot", async (t) => {
   );
 });
 
-test("a snapshot fails clearly above its limit, after three attempts, and at an older server", async (t) => {
-  const { client, between, store, starts, cluster } = await stage(t);
+test("a snapshot fails clearly above its limit, and after three attempts", async (t) => {
+  const { client, between, store, starts } = await stage(t);
   const maxBytes = 6 * (128 + 3 + 400);
   between.push(() => client.put("a/1", "y".repeat(400)));
   assert.equal((await client.snapshot({ prefix, maxBytes })).entries.length, 6);
@@ -170,14 +169,6 @@ test("a snapshot fails clearly above its limit, after three attempts, and at an 
     message: /start again/,
   });
   assert.equal(starts.length, 3);
-
-  const older = await virtualServer(t, { replica: cluster.replica(1), store }, (app) =>
-    app.addHook("onRequest", async (request) => void parseQuery(request.url, ["prefix", "limit"])),
-  );
-  await assert.rejects(virtualClient(t, { endpoints: [older.url] }).snapshot(), {
-    status: 400,
-    message: /too old for snapshots: upgrade/,
-  });
 });
 
 test("no cursor shows keys outside the token's prefix or the members, and bad requests are refused", async (t) => {
@@ -229,27 +220,6 @@ test("a page times out if the store hangs, and counts as in flight until the sto
     /store did not respond in time/,
   );
   assert.equal((await get("")).status, 429);
-});
-
-test("during a rolling upgrade, a snapshot, its watch, a history and a rollback use an upgraded datacenter", async (t) => {
-  const { cluster, servers, store, listed } = await stage(t);
-  const older = await virtualServer(t, { replica: cluster.replica(1), store }, (app) =>
-    app.addHook("onRequest", async ({ url }, reply) => {
-      if (url.includes("snapshot=")) parseQuery(url, ["prefix", "limit"]);
-      if (url.startsWith("/v1/history"))
-        await reply.code(404).send({ error: { code: "notFound", message: "no such route" } });
-    }),
-  );
-  const client = virtualClient(t, { endpoints: [older.url, servers[1].url] });
-  const { entries, position } = await client.snapshot({ prefix });
-  assert.deepEqual(entries, await listed());
-  await client.put("a/1", "new");
-  assert.equal((await client.watch({ prefix, after: position }).next()).value.data?.value, "new");
-  assert.equal((await client.history("a/1")).versions.length, 2);
-  await client.rollback("a/1", entries[0].version);
-  assert.equal((await client.get("a/1")).value, entries[0].value);
-  crash(servers[1]);
-  await assert.rejects(client.snapshot({ prefix }), { message: /too old for snapshots/ });
 });
 
 test("a snapshot and a cache have all of a move that their datacenter gets by a resync", async (t) => {

@@ -98,7 +98,7 @@ test("refuses text with half of a surrogate pair wherever it goes in, and nothin
     () => client.watch({ prefix: half }).next(),
     () => client.watch({ key: half }).next(),
     () => client.renewLease(half),
-    () => client.endLease(half),
+    () => client.revokeLease(half),
     () => client.lock(half, () => undefined),
     () => client.elect("k", half),
     () => client.leader(half).next(),
@@ -182,7 +182,8 @@ test("treats a null option as omitted", async (t) => {
   await client.put("k", "v", none);
   assert.equal((await client.get("k", none))?.value, "v");
   assert.equal(
-    (await client.update("k", (value) => `${value}!`, { ...none, triesMax: null } as object)).value,
+    (await client.update("k", (value) => `${value}!`, { ...none, maxAttempts: null } as object))
+      .value,
     "v!",
   );
   assert.deepEqual(await client.reserve("free", "me", none), {
@@ -421,7 +422,7 @@ test("an unmet condition is a result, or with mustApply an error like that of pu
         [thrown.code, thrown.status, thrown.details],
         ["preconditionFailed", 412, why[i]],
       );
-      assert.deepEqual(thrown.answer, {
+      assert.deepEqual(thrown.response, {
         ...why[i],
         error: { code: thrown.code, message: thrown.message },
       });

@@ -9,11 +9,7 @@ import type { DepsChange } from "../server/fake-replica.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed } from "../support/virtual-cluster.ts";
-import {
-  virtualDatacenters,
-  virtualServer,
-  withoutFirstWrite,
-} from "../support/virtual-servers.ts";
+import { virtualDatacenters, virtualServer } from "../support/virtual-servers.ts";
 
 const ttlMs = 10_000;
 /** LEASES L3. */
@@ -22,15 +18,13 @@ const sleep = (ms: number) => new Promise<void>((resolve) => void virtualClock.a
 
 /**
  * A request for a path in `faults` gets that status without being executed: 429 is a refusal, and
- * 502 an unknown outcome. Once `servers.areOld`, every put takes two requests.
+ * 502 an unknown outcome.
  */
 async function start(t: TestContext, deps: DepsChange = {}) {
   const faults = new Map<string, number>();
   const delaysMs: number[] = [];
   const paths: string[] = [];
-  const servers = { areOld: false };
   const { cluster, urlOf } = await virtualDatacenters(t, deps, (app) => {
-    withoutFirstWrite(app, () => servers.areOld);
     app.addHook("preHandler", async ({ url }, reply) => {
       paths.push(url);
       if (url === "/v1/proposals") await sleep(delaysMs.shift() ?? 0);
@@ -41,7 +35,7 @@ async function start(t: TestContext, deps: DepsChange = {}) {
   const connect = (datacenter: number, token?: string) =>
     virtualClient(t, { endpoints: [urlOf(datacenter)], maxAttempts: 1, token });
   const leases = async () => (await cluster.replica(1).leases(null, 100)).entries.length;
-  return { client: connect(1), connect, leases, faults, delaysMs, paths, servers };
+  return { client: connect(1), connect, leases, faults, delaysMs, paths };
 }
 
 test("the key outlives its TTL and then expires, unless a later put replaces the TTL", async (t) => {
@@ -64,7 +58,7 @@ test("the key outlives its TTL and then expires, unless a later put replaces the
 });
 
 test("a refused write leaves no lease, and invalid options grant none", async (t) => {
-  const { client, leases, faults, paths, servers } = await start(t);
+  const { client, leases, faults, paths } = await start(t);
   await client.put("k", "old", { idempotencyKey: "used" });
   for (const idempotencyKey of [undefined, "once", "once"])
     await assert.rejects(client.put("k", "v", { ttlMs, ifAbsent: true, idempotencyKey }), {
@@ -83,9 +77,6 @@ test("a refused write leaves no lease, and invalid options grant none", async (t
   faults.set("/v1/leases", 502);
   await assert.rejects(client.put("k", "v", { ttlMs }), OutcomeUnknown, "the grant has the write");
   faults.clear();
-  servers.areOld = true;
-  faults.set("/v1/proposals", 429);
-  await assert.rejects(client.put("k", "v", { ttlMs }), NothingHappened);
   faults.set("/v1/leases", 502);
   await assert.rejects(
     client.put("k", "v", { ttlMs, idempotencyKey: "two steps" }),
@@ -147,10 +138,10 @@ for (const pauseMs of [ttlMs - 1_000, goneMs]) {
 }
 
 test("a write that is slower than its TTL gets another lease", async (t) => {
-  const { client, delaysMs, paths, servers } = await start(t);
-  servers.areOld = true;
+  const { client, delaysMs, paths } = await start(t);
   delaysMs.push(goneMs);
-  assert.equal((await client.put("k", "v", { ttlMs, timeoutMs: 60_000 })).version, 1);
+  const options = { ttlMs, timeoutMs: 60_000, idempotencyKey: "two steps" };
+  assert.equal((await client.put("k", "v", options)).version, 1);
   assert.equal(paths.filter((path) => path === "/v1/leases").length, 2);
 });
 

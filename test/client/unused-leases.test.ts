@@ -180,23 +180,22 @@ for (const reason of [undefined, "busyKeys"])
     );
   });
 
-for (const newestFormat of [7, 8])
-  test(`in format ${newestFormat}, the refusal of a retried put keeps the key that the first call wrote`, async (t) => {
-    let refuses = false;
-    const limitBodies = (app) =>
-      app.addHook("preHandler", async ({ url }) => {
-        if (refuses && url === "/v1/proposals")
-          throw new EpoxyError("tooLarge", "this endpoint takes smaller bodies");
-      });
-    const { cluster, urlOf } = await virtualDatacenters(t, {}, limitBodies, { newestFormat });
-    const client = virtualClient(t, { endpoints: [urlOf(1)] });
-    const put = (idempotencyKey) =>
-      codeOf(client.put("k", "v", { ttlMs: DAY_MS, ifAbsent: true, idempotencyKey }));
-    assert.deepEqual([await put("first"), await put("second")], ["none", "preconditionFailed"]);
-    refuses = true;
-    assert.equal(await put("first"), "tooLarge");
-    assert.deepEqual(
-      [(await client.get("k"))?.value, (await cluster.replica(1).leases(null, 10)).entries.length],
-      ["v", 1],
-    );
-  });
+test(`the refusal of a retried put keeps the key that the first call wrote`, async (t) => {
+  let refuses = false;
+  const limitBodies = (app) =>
+    app.addHook("preHandler", async ({ url }) => {
+      if (refuses && url === "/v1/proposals")
+        throw new EpoxyError("tooLarge", "this endpoint takes smaller bodies");
+    });
+  const { cluster, urlOf } = await virtualDatacenters(t, {}, limitBodies);
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
+  const put = (idempotencyKey) =>
+    codeOf(client.put("k", "v", { ttlMs: DAY_MS, ifAbsent: true, idempotencyKey }));
+  assert.deepEqual([await put("first"), await put("second")], ["none", "preconditionFailed"]);
+  refuses = true;
+  assert.equal(await put("first"), "tooLarge");
+  assert.deepEqual(
+    [(await client.get("k"))?.value, (await cluster.replica(1).leases(null, 10)).entries.length],
+    ["v", 1],
+  );
+});

@@ -183,7 +183,7 @@ test("the key keeps its lease, also one that it got during the update, and can b
   }
 
   await client.update("worker", (value) => value, { lease: first });
-  await first.end();
+  await first.revoke();
   assert.equal(await client.get("worker"), null);
 });
 
@@ -254,15 +254,4 @@ test("a key keeps a lease that has as many keys as it may have", async (t) => {
   for (const key of ["a", "b"]) await client.put(key, "0", { lease });
   await client.update("a", plusOne);
   assert.deepEqual(await client.get("a"), { key: "a", value: "1", version: 2, lease: lease.id });
-});
-
-test("a current server's rejection does not advise an upgrade", async (t) => {
-  const { client } = await connect(t);
-  await assert.rejects(client.add("n", 1, { min: 5, max: 1 }), {
-    message: /^commands\[0\]\.min must be at most max, which is 1$/,
-  });
-  await assert.rejects(
-    client.list({ keysOnly: true, cursor: "!" }),
-    (error: Error) => !error.message.includes("upgrade"),
-  );
 });

@@ -6,7 +6,7 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 
-const { sleep, monotonicMs } = virtualClock;
+const { sleep } = virtualClock;
 
 /**
  * `faults.edit` rewrites what a watch sends, and `faults.beforePage` runs before each later page of
@@ -44,23 +44,16 @@ async function observe(client) {
   return { state, seen };
 }
 
-const asOlderServer = (text) => text.replaceAll(/: complete\n.*\n.*\n.*\n\n/g, "");
-
-for (const [server, edit, delayMs] of [
-  ["at once", (text) => text, 200],
-  ["by the next progress event of an older server", asOlderServer, 1_500],
-])
-  test(`a cache applies a whole transaction ${server}`, async (t) => {
-    const { client, faults, write } = await stage(t);
-    faults.edit = edit;
-    const { state, seen } = await observe(client);
-    for (const n of [1, 2]) {
-      await write(n);
-      await sleep(delayMs);
-      assert.equal(state(), `${n},${n}`);
-    }
-    assert.deepEqual([...seen], ["1,1", "2,2"]);
-  });
+test(`a cache applies a whole transaction at once`, async (t) => {
+  const { client, write } = await stage(t);
+  const { state, seen } = await observe(client);
+  for (const n of [1, 2]) {
+    await write(n);
+    await sleep(200);
+    assert.equal(state(), `${n},${n}`);
+  }
+  assert.deepEqual([...seen], ["1,1", "2,2"]);
+});
 
 /**
  * Lets the stream through up to the end of its next put.
@@ -124,19 +117,4 @@ test("a gap discards an incomplete batch, and no position is inside one", async 
     ["2", "2"],
   );
   assert.match(positions.join(), /^[^/]+$/);
-});
-
-test("with an older server, the next transaction ends a batch, and a watch resumes between the two", async (t) => {
-  const { client, faults, write } = await stage(t);
-  faults.edit = asOlderServer;
-  const { position } = await client.snapshot({ prefix: "a/" });
-  for (const n of [1, 2]) await write(n);
-  const next = async (after) => (await client.watchBatches({ prefix: "a/", after }).next()).value;
-  const startMs = monotonicMs();
-  const first = await next(position);
-  assert.ok(monotonicMs() - startMs < 1_000);
-  assert.deepEqual(
-    [first, await next(first.id)].map((batch) => batch.data.map(({ data }) => data.value).join()),
-    ["1,1", "2,2"],
-  );
 });

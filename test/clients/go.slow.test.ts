@@ -1,4 +1,4 @@
-/** The linters of all Go code, the Go client's tests, and a program of an earlier release. */
+/** The linters of all Go code, the Go client's tests, and a program of the previous release. */
 import assert from "node:assert/strict";
 import { posix } from "node:path";
 import { test } from "node:test";
@@ -18,7 +18,7 @@ const vettedElsewhere = [
   // test/clients/guides.slow.test.ts, beside the program of docs/go.md.
   "test/clients/go-programs/copy_test.go",
   // The last test of this file.
-  "test/clients/go-programs/program-of-0-6-0.go",
+  "test/clients/go-programs/program-of-0-7-0.go",
 ];
 
 test("all Go code passes the linters", { skip: withoutGo }, async (t) => {
@@ -41,14 +41,14 @@ test("the Go client passes its tests", { skip: withoutGo }, async (t) => {
   await workFolder(t).run(`cd "${goClient}"; go test -race -count=1 ./...`);
 });
 
-test("a Go program of 0.6.0 still compiles and runs", { skip: withoutGo }, async (t) => {
+test("a Go program of 0.7.0 still compiles and runs", { skip: withoutGo }, async (t) => {
   const dev = runDev(t, 0, ["--memory", "--json"]);
   await dev.untilPrinted(/\n/);
   const { api } = JSON.parse(dev.output.stdout).datacenters[0];
   // The program leaves out the names of fields on purpose.
   const printed = await workFolder(t).run(`go mod init example
     go mod edit -require epoxy.example/epoxy@v0.0.0 -replace "epoxy.example/epoxy=${goClient}"
-    cp "${goPrograms}/program-of-0-6-0.go" main.go
+    cp "${goPrograms}/program-of-0-7-0.go" main.go
     go vet -composites=false .
     go run . ${api}`);
   assert.equal(printed, "done\n");

@@ -32,15 +32,13 @@ test("endless lists are refused, and return their share", async () => {
   epoxy.reserve().add({}, BUFFERED_BYTES_MAX);
 });
 
-test("the tombstones and the subtrees that an older server sends do not count", async () => {
-  for (const deleted of [true, undefined]) {
-    const entries = [{ key: "folder/".padEnd(2 ** 20, "k"), version: 2, deleted }];
-    let pages = 0;
-    const epoxy = {
-      reserve: createBudget(),
-      readPage: async () => ({ entries, cursor: ++pages < 70 ? "more" : null }),
-    };
-    const folders = { separator: deleted ? "" : "/", keysPerFolder: 2 };
-    assert.equal((await listWhole(epoxy, "", { folders })).entries.length, deleted ? 0 : 2);
-  }
+test("the keys that each page repeats of a folder do not count", async () => {
+  const entries = [{ key: "folder/".padEnd(2 ** 20, "k"), version: 2 }];
+  let pages = 0;
+  const epoxy = {
+    reserve: createBudget(),
+    readPage: async () => ({ entries, cursor: ++pages < 70 ? "more" : null }),
+  };
+  const folders = { separator: "/", keysPerFolder: 2 };
+  assert.equal((await listWhole(epoxy, "", { folders })).entries.length, 2);
 });

@@ -94,22 +94,20 @@ test("CONSUL 3c: a cas of a busy key still checks its index", async (t) => {
   assert.equal(await near.put(`hot?cas=${index + 1}`), false);
 });
 
-for (const newestFormat of [7, 8])
-  test(`CONSUL 3c: in format ${newestFormat}, an acquire of a busy key loses to a native lock`, async (t) => {
-    const { native, near, far, session } = await twoRegions(t, { newestFormat });
-    interleave(
-      near,
-      () => far.put("hot", "first"),
-      () => native.delete("hot").then(() => native.elect("hot", "native")),
-    );
-    assert.deepEqual(
-      [await near.put(`hot?acquire=${session}`), (await native.get("hot")).value],
-      [false, "native"],
-    );
-    const checked = native.checkAndSet("absent", { expectPermanent: true }, "v");
-    if (newestFormat === 7) await assert.rejects(checked, /need format 8/);
-    else assert.equal((await checked).results[0].ok, true);
-  });
+test(`CONSUL 3c: an acquire of a busy key loses to a native lock`, async (t) => {
+  const { native, near, far, session } = await twoRegions(t);
+  interleave(
+    near,
+    () => far.put("hot", "first"),
+    () => native.delete("hot").then(() => native.elect("hot", "native")),
+  );
+  assert.deepEqual(
+    [await near.put(`hot?acquire=${session}`), (await native.get("hot")).value],
+    [false, "native"],
+  );
+  const checked = native.checkAndSet("absent", { expectPermanent: true }, "v");
+  assert.equal((await checked).results[0].ok, true);
+});
 
 test("CONSUL 3b: a retried write keeps a native lease that arrives meanwhile", async (t) => {
   const { native, near, far } = await twoRegions(t);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../support/virtual-cluster.ts";
-import { consulCluster, hideCollectRoute, nowMs, sleep } from "./virtual-gateways.ts";
+import { consulCluster, nowMs, sleep } from "./virtual-gateways.ts";
 
 const ROUND_TRIP_MS = 200;
 const SET = [{ kind: "set", value: "" }];
@@ -72,11 +72,9 @@ test("a first list succeeds although its scan outlasts the timeout of a request"
   assert.deepEqual([json, index], [["jobs/last"], (await usual.get("jobs/?keys")).index]);
 });
 
-test("an older server gives the same lists and indexes, at any page size", async (t) => {
+test("lists and their indexes do not depend on the page size", async (t) => {
   const { cluster, gatewayAt, native } = await consulCluster(t);
-  const current = await gatewayAt(1);
-  const older = await gatewayAt(2);
-  hideCollectRoute(older);
+  const gateway = await gatewayAt(1);
   await fill(native, "é/gone/", 200, DELETE);
   for (const prefix of ["-", ".consul/other/", ".d/", "é/a/", "é/b/c/"])
     await fill(native, prefix, 11, SET);
@@ -84,23 +82,22 @@ test("an older server gives the same lists and indexes, at any page size", async
   for (const last of ["", "1", "2"])
     await native.put(Buffer.from(`binary/\xff${last}`, "latin1"), "");
   await sleep(100);
-  assert.deepEqual((await current.get("%C3%A9/?keys&separator=/")).json, ["é/", "é/a/", "é/b/"]);
-  for (const pageBytesMax of [cluster.limits.pageBytesMax, 40]) {
+  assert.deepEqual((await gateway.get("%C3%A9/?keys&separator=/")).json, ["é/", "é/a/", "é/b/"]);
+  const { pageBytesMax } = cluster.limits;
+  for (const path of [
+    "?recurse",
+    "?keys&separator=/",
+    "?keys&separator=.",
+    "%C3%A9/?keys&separator=/c&stale",
+  ]) {
     cluster.limits.pageBytesMax = pageBytesMax;
-    for (const path of [
-      "?recurse",
-      "?keys&separator=/",
-      "?keys&separator=.",
-      "%C3%A9/?keys&separator=/c&stale",
-    ]) {
-      const actual = await older.get(path);
-      const expected = await current.get(path);
-      assert.equal(expected.status, 200);
-      for (const field of ["status", "index", "bytes"])
-        assert.deepEqual(actual[field], expected[field], `${field} of ${path}`);
-    }
+    const expected = await gateway.get(path);
+    cluster.limits.pageBytesMax = 40;
+    const actual = await gateway.get(path);
+    assert.equal(expected.status, 200);
+    for (const field of ["status", "index", "bytes"])
+      assert.deepEqual(actual[field], expected[field], `${field} of ${path}`);
   }
-  assert.equal(older.sent.filter((text) => /collect.*summary/.test(text)).length, 1);
 });
 
 for (const [sessions, status] of [

@@ -228,12 +228,12 @@ test("CONSUL 3d and 7: stale transactions and prefix reads are atomic behind a l
   assert.equal(peak, 8, "the largest transaction takes only a few connections");
 });
 
-test("CONSUL 3d: a stale transaction needs a quorum if the server does not name its replica", async (t) => {
+test("CONSUL 3d: a stale transaction needs a quorum if a proxy drops the name of the replica", async (t) => {
   const { cluster, gatewayAt, servers } = await consulCluster(t);
   servers[0].app.server.prependListener("request", (_request, response) => {
     const writeHead = response.writeHead.bind(response);
-    response.writeHead = (status, { "epoxy-replica": _, ...older } = {}) =>
-      writeHead(status, older);
+    response.writeHead = (status, { "epoxy-replica": _, ...others } = {}) =>
+      writeHead(status, others);
   });
   const gateway = await gatewayAt(1);
   await gateway.txn(...onAllKeys("set", "v"));

@@ -1,7 +1,7 @@
 /** Prefix reads: CONSUL 6 to 8. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { consulCluster, hideCollectRoute, op, sleep } from "./virtual-gateways.ts";
+import { consulCluster, op, sleep } from "./virtual-gateways.ts";
 
 const FENCE_WRITE = /"set","key":".consul\/fence/;
 
@@ -94,20 +94,6 @@ test("CONSUL 6: the index of a prefix grows with each write and delete, equally 
   }
 });
 
-test("CONSUL 6: a server that refuses to list tombstones fails the read", async (t) => {
-  const gateway = await (await consulCluster(t)).gatewayAt(1);
-  hideCollectRoute(gateway);
-  // This route refuses the parameter as unknown, as the list of an older server does.
-  gateway.before(/tombstones/, async (request) =>
-    Object.assign(request, {
-      url: request.url.replace(/\/v1\/kv.*/, "/v1/cluster?tombstones=true"),
-    }),
-  );
-  const { status, text } = await gateway.get("p/?recurse");
-  assert.equal(status, 500);
-  assert.match(text, /upgrade it/);
-});
-
 test("CONSUL 7a: a page from another datacenter waits for its own barrier", async (t) => {
   const { cluster, urlOf, gatewayAt, native } = await consulCluster(t);
   const gateway = await gatewayAt(1);
@@ -139,21 +125,18 @@ test("CONSUL 8: a deleted key does not return if the watch lags behind the colle
   assert.equal((await gateway.get("jobs/?keys")).status, 404);
 });
 
-for (const server of ["a current", "an older"]) {
-  test(`CONSUL 8a: a folder outlives the deletion of its first keys before the fence, with ${server} server`, async (t) => {
-    const gateway = await (await consulCluster(t)).gatewayAt(1);
-    if (server === "an older") hideCollectRoute(gateway);
-    const deleted = ["a/1", "a/2", "b/1", "b/2", "c/1"];
-    await gateway.txn(...[...deleted, "a/3"].map((key) => op("set", `jobs/${key}`)));
-    // The events of these writes must precede the list.
-    await sleep(1_000);
-    gateway.before(/jobs.*linearizable/, () => gateway.put("jobs/d/1"));
-    gateway.before(FENCE_WRITE, () =>
-      gateway.txn(...deleted.map((key) => op("delete", `jobs/${key}`))),
-    );
-    assert.deepEqual((await gateway.get("jobs/?keys&separator=/")).json, ["jobs/a/", "jobs/d/"]);
-  });
-}
+test(`CONSUL 8a: a folder outlives the deletion of its first keys before the fence`, async (t) => {
+  const gateway = await (await consulCluster(t)).gatewayAt(1);
+  const deleted = ["a/1", "a/2", "b/1", "b/2", "c/1"];
+  await gateway.txn(...[...deleted, "a/3"].map((key) => op("set", `jobs/${key}`)));
+  // The events of these writes must precede the list.
+  await sleep(1_000);
+  gateway.before(/jobs.*linearizable/, () => gateway.put("jobs/d/1"));
+  gateway.before(FENCE_WRITE, () =>
+    gateway.txn(...deleted.map((key) => op("delete", `jobs/${key}`))),
+  );
+  assert.deepEqual((await gateway.get("jobs/?keys&separator=/")).json, ["jobs/a/", "jobs/d/"]);
+});
 
 test("CONSUL 8: the index of a busy list lies between those before and after it", async (t) => {
   const gateway = await (await consulCluster(t)).gatewayAt(1);

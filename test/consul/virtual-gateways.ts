@@ -83,14 +83,6 @@ export async function virtualGateway(t, client, options = {}) {
   };
 }
 
-/** Makes the servers respond as those of 0.3.0, which lack this route. */
-export function hideCollectRoute(gateway) {
-  gateway.beforeEach((_text, request) => {
-    request.url = request.url.replace("/gateway/collect", "/gateway/unknown");
-    return false;
-  });
-}
-
 function callerOf(url, headers) {
   const send = (method, path, body = "") =>
     new Promise((resolve, reject) => {

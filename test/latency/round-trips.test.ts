@@ -15,10 +15,9 @@ const SECTIONS = {
   "The command line": commandCalls,
 };
 const HOMES = { voter: 1, learner: 4 };
-/** They take no part in a program's requests for data, or are older names of other methods. */
+/** They take no part in a program's requests for data. */
 const UNLISTED = `close cluster instance raw recover addReplica removeReplica replaceReplica
-  setReplicas cancelReconfiguration takeover upgrade purgeTombstones init rejoin endLease
-  forgetDeletedKeys`.split(/\s+/);
+  setReplicas cancelReconfiguration takeover upgrade purgeTombstones init rejoin`.split(/\s+/);
 
 /** The cells of a section's table, by the name of the call. */
 function rowsOf(section: string): Map<string, { voter: string; learner: string }> {

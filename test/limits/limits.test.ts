@@ -241,7 +241,7 @@ test("full pages of a list, and a prefix delete", async () => {
 });
 
 test("a lease with the most keys, whose values are more than a change can hold, is revoked", async () => {
-  await (await client.lease({ ttlMs: defaultLimits.leaseTtlMsMin })).end();
+  await (await client.lease({ ttlMs: defaultLimits.leaseTtlMsMin })).revoke();
   const lease = await client.lease({ ttlMs: fixedLimits.leaseTtlMsMax });
   const keys = keysOf("leased", defaultLimits.leaseKeysMax);
   await fill(keys.slice(TOO_MANY), "", { lease: lease.id });
@@ -249,7 +249,7 @@ test("a lease with the most keys, whose values are more than a change can hold, 
   await fill(keys.slice(0, TOO_MANY), LARGEST, { lease: lease.id });
   await assert.rejects(client.put("one more", "", { lease }), tooLarge);
   await settle();
-  await lease.end();
+  await lease.revoke();
   assert.equal(await client.count({ prefix: "leased/", read: "linearizable" }), 0);
   await settle();
   assert.ok(watched.omitted.has(keyOf("leased")) && !watched.values.has(keyOf("leased")));

@@ -94,13 +94,6 @@ export const consul: readonly Mutant[] = [
     "consul/snapshots: grows with",
   ),
   mutant(
-    "Consul: an older server lists no tombstones",
-    "consul/cluster/lists.ts",
-    "tombstones: flag(withSummary)",
-    "tombstones: undefined",
-    "consul/snapshots: refuses to list",
-  ),
-  mutant(
     "Consul: a page trusts another datacenter's barrier",
     "server/routes/collect.ts",
     "query.barrierAt === stream",

@@ -227,13 +227,6 @@ export const leases: readonly Mutant[] = [
     "client/first-write: step 31: a refused",
   ),
   mutant(
-    "one round trip: an older server's refusal of the key counts as nothing written",
-    "epoxy-client/src/kv/first-write.ts",
-    "onKeyReused(form({}), unreadable)",
-    "form({})",
-    "client/first-write: step 32",
-  ),
-  mutant(
     "one round trip: a lock repeats its grant with another idempotency key",
     "epoxy-client/src/locks/claim.ts",
     "pending = mayExist ? grant : null;",

@@ -166,7 +166,7 @@ async function releasesLease(
 
 async function tokenBaseAt({ client }: SimDatacenter): Promise<number> {
   const lease = await client.lease();
-  await lease.end();
+  await lease.revoke();
   return lease.tokenBase;
 }
 

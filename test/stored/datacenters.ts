@@ -4,7 +4,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { type Client, createClient, type ListAnswer } from "../../epoxy-client/src/client.ts";
+import { type Client, createClient, type ListResponse } from "../../epoxy-client/src/client.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { buildApp } from "../../server/app.ts";
 import { fakeDeps } from "../server/fake-replica.ts";
@@ -74,7 +74,7 @@ export async function openDatacenters(
   return { cluster, datacenters };
 }
 
-type Keys = ListAnswer["entries"];
+type Keys = ListResponse["entries"];
 export type Seen = {
   readonly keys: Keys;
   readonly deletedVersion: number;
@@ -124,7 +124,7 @@ export async function look(datacenter: SimDatacenter, after: string): Promise<Se
 export async function keysOf({ client }: SimDatacenter): Promise<Keys> {
   const keys: Keys[number][] = [];
   for (let cursor: string | null | undefined; cursor !== null; ) {
-    const page: ListAnswer = await client.list({ limit: 7, cursor, read: "local" });
+    const page: ListResponse = await client.list({ limit: 7, cursor, read: "local" });
     keys.push(...page.entries);
     cursor = page.cursor;
   }

@@ -66,15 +66,15 @@ const expected = [
 
 /** Every type that a program meets, and none of Node's. */
 const typed = `
-import { type Client, createClient, fromWire, type KeyAnswer, NothingHappened, type ProposalAnswer, type WatchEvent, type WireBytes } from "epoxy-client";
+import { type Client, createClient, fromWire, type KeyResponse, NothingHappened, type ProposalResponse, type WatchEvent, type WireBytes } from "epoxy-client";
 export const client: Client = createClient({ endpoints: ["http://127.0.0.1:7110"], timeoutMs: 1_000 });
-export const found = async (): Promise<KeyAnswer | null> => client.get("k", { read: "local" });
+export const found = async (): Promise<KeyResponse | null> => client.get("k", { read: "local" });
 export const length = async (): Promise<number> => fromWire((await client.get("k"))?.value ?? "").length + fromWire((await client.update("k", () => "v")).value).length;
 export const deleted = async (): Promise<WireBytes | null> => (await client.update("k", (value) => (value === "old" ? null : value))).value;
 export const putValue = (event: WatchEvent): WireBytes | null => (event.event === "put" ? fromGet(event.data) : event.event === "delete" ? event.data.value : event.data);
-const fromGet = ({ value }: KeyAnswer): WireBytes => value;
-export const ownClient: Pick<Client, "get"> = { get: async (key): Promise<KeyAnswer | null> => ({ key: String(key), value: "v", version: 1 }) };
-export const added = async (): Promise<ProposalAnswer> => client.add("n", 1n);
+const fromGet = ({ value }: KeyResponse): WireBytes => value;
+export const ownClient: Pick<Client, "get"> = { get: async (key): Promise<KeyResponse | null> => ({ key: String(key), value: "v", version: 1 }) };
+export const added = async (): Promise<ProposalResponse> => client.add("n", 1n);
 export const watched = async (): Promise<WatchEvent | undefined> => (await client.watch({ prefix: "a" }).next()).value;
 export const isNothing = (error: unknown): boolean => error instanceof NothingHappened && error.outcome === "nothing";
 `;

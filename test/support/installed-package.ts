@@ -28,12 +28,12 @@ const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
  */
 const program = `
 import {
-  type Client, createClient, fromWire, NothingHappened, OutcomeUnknown, type ProposalAnswer, RequestError, type Reservation, toWire, type WatchEvent,
+  type Client, createClient, fromWire, NothingHappened, OutcomeUnknown, type ProposalResponse, RequestError, type Reservation, toWire, type WatchEvent,
 } from "epoxy/client";
 
 async function main(): Promise<void> {
   const client: Client = createClient({ endpoints: [process.argv[2] ?? ""], token: process.env["NO_TOKEN"], timeoutMs: 1_000 });
-  const answer: ProposalAnswer = await client.add("n", 1n);
+  const answer: ProposalResponse = await client.add("n", 1n);
   const reservation: Reservation = await client.reserve("k", "v");
   const watched = async (): Promise<WatchEvent | undefined> => (await client.watch({ prefix: "a" }).next()).value;
   try {

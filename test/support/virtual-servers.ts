@@ -2,7 +2,6 @@
 import { createServer } from "node:http";
 import type { TestContext } from "node:test";
 import type { FastifyInstance } from "fastify";
-import { onlyFields } from "../../server/http/fields.ts";
 import { createRng } from "../../sim/random.ts";
 import type { Reply, Seen } from "../cli/api-stub.ts";
 import { type DepsChange, fakeApp } from "../server/fake-replica.ts";
@@ -49,14 +48,6 @@ export async function virtualDatacenters(
     servers,
     urlOf: (datacenter: number) => (servers[datacenter - 1] as VirtualServer).url,
   };
-}
-
-/** Refuses the field `firstWrite` of a grant as a server of 0.4.0 does, while `isOld` is true. */
-export function withoutFirstWrite(app: FastifyInstance, isOld = () => true): void {
-  app.addHook("preHandler", async ({ method, url, body }) => {
-    if (method === "POST" && url === "/v1/leases" && isOld())
-      onlyFields(body, ["ttlMs", "forKey", "replaces"], "the body");
-  });
 }
 
 /** Records each request, and responds as `respond` says. */

@@ -3,7 +3,7 @@
  * something by their types:
  *
  * - client-cases.ts: what users of the client may and may not write.
- * - program-of-*.ts: what compiled with earlier releases still does.
+ * - program-of-0-7-0.ts: what compiled with the previous release still does.
  * - wire-examples.ts and arbitraries.ts: the wire tests have an example of every message and
  *   record, and generate every field.
  */

@@ -205,5 +205,5 @@ def test_a_forked_child_cannot_use_an_async_client(proxy, key):
     assert len(proxy.seen("/revoke")) == 1
 
 
-def test_a_program_of_0_6_0_still_works(url, key):
-    finish(start(Path(__file__).with_name("program_of_0_6_0.py").read_text(), url, key))
+def test_a_program_of_0_7_0_still_works(url, key):
+    finish(start(Path(__file__).with_name("program_of_0_7_0.py").read_text(), url, key))

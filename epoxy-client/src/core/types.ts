@@ -67,8 +67,8 @@ export type ResultJson =
     }
   | { readonly ok: false; readonly error: "notACounter" }
   /**
-   * Only for a command with a lease. It has no other fields: they are named so that older programs
-   * compile.
+   * Only for a command with a lease. It has no other fields. They are named so that a program can
+   * read `current` and `version` of any failure but `notACounter`.
    */
   | {
       readonly ok: false;
@@ -121,7 +121,7 @@ export type Reconfiguration = {
   /** When the cluster last became settled, or stopped being settled, in milliseconds since 1970. */
   readonly since: number;
   readonly detail: string;
-  /** What `detail` says, for programs. Older servers and workers omit it. */
+  /** What `detail` says, for programs. */
   readonly steps?: readonly ReconfigurationStep[];
   /** Ranges of generations that are not done, because the coordinator has dropped a request. */
   readonly dropped?: readonly { readonly from: number; readonly to: number }[];
@@ -147,23 +147,17 @@ export type ClusterResponse = {
   readonly clusterId: string | null;
   readonly name: string | null;
   readonly epoch: number;
-  /**
-   * Which records, commands and voting rules the cluster may use. Older servers omit it, and their
-   * clusters have format 1.
-   */
-  readonly format?: number;
-  /** Whether tombstones are purged after a day or two. Older servers omit it, and purge none. */
-  readonly forgetsDeletedKeys?: boolean;
+  /** Which records, commands and voting rules the cluster may use. */
+  readonly format: number;
+  /** Whether tombstones are purged after a day or two. */
+  readonly forgetsDeletedKeys: boolean;
   /**
    * The tombstones in the responding datacenter, and about how many bytes of its store they take.
    * null: not counted yet.
    */
-  readonly deletedKeys?: { readonly count: number; readonly bytes: number } | null;
-  /**
-   * The database of the responding datacenter's store. Other datacenters may use the other one.
-   * Older servers omit it, and use Redis.
-   */
-  readonly store?: "Redis" | "PostgreSQL";
+  readonly deletedKeys: { readonly count: number; readonly bytes: number } | null;
+  /** The database of the responding datacenter's store. Others may use the other one. */
+  readonly store: "Redis" | "PostgreSQL";
   readonly coordinator: number | null;
   readonly replica: { readonly id: number | null; readonly status: string };
   readonly replicas: readonly Member[];

@@ -20,14 +20,14 @@ export type OwnCluster = {
   isKnown(): boolean;
   /** Records the response to a call. The first one that was served pins the cluster. */
   served(response: Pick<EndpointResponse, "status" | "headers">): void;
-  /** Whether these response headers name another cluster. Servers of older builds name none. */
+  /** Whether these response headers name another cluster. */
   isOther(headers: EndpointResponse["headers"]): boolean;
 };
 
 const name = "epoxy-cluster";
 export const otherClusterCode = "otherCluster";
 
-/** Servers of older builds name no cluster. */
+/** undefined: the response is that of a proxy, or of a server that is in no cluster yet. */
 export function clusterIdOf({ headers }: Pick<EndpointResponse, "headers">): string | undefined {
   return headers[name];
 }

@@ -25,10 +25,7 @@ export type Multiplexer = {
 };
 type Group = { readonly members: Multiplexed[]; chars: number; abort: (cause: Error) => void };
 
-/**
- * Sent in every response by a server that supports multiplexing: the maximum number of requests in
- * one.
- */
+/** Sent in every response of a server: the maximum number of requests in one. */
 const multiplexHeader = "epoxy-joins";
 /** A request with a larger body or response is sent on its own, to avoid head-of-line blocking. */
 const bytesMax = 16 * 1024;

@@ -5,8 +5,7 @@ import type { StreamEvent } from "./events.ts";
 
 /**
  * The id `P/N` is inside the change after the position P, so that change is complete once an id has
- * another position. If the filter drops its last event, the server sends such an id at once. An
- * older server sends it with its next event or heartbeat.
+ * another position. If the filter drops its last event, the server sends such an id at once.
  *
  * No id inside a change is passed on, so a watch that resumes from one of these events begins with
  * a whole change.

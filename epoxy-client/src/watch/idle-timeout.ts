@@ -7,13 +7,8 @@ import type { Runtime } from "../core/runtime.ts";
  * progress events, and shorter than that of heartbeats.
  */
 export const drainedAfterMs = 1_500;
-/** After this long without data, the server is probed on another connection. */
-const probeAfterMs = 5_000;
-/**
- * After this long without data, the connection is dead: every server sends a heartbeat at least
- * every 15 s.
- */
-const idleTimeoutMs = 20_000;
+/** After this long without data, the connection is dead: a server sends a heartbeat every 3 s. */
+const idleTimeoutMs = 5_000;
 
 export class IdleTimeout extends Error {
   override readonly name = "IdleTimeout";
@@ -43,8 +38,6 @@ type Server = {
    * Whether the watch has had only heartbeats since it called `isCutOff`, which has not said no.
    */
   readonly isSuspected: () => boolean;
-  /** The advertised heartbeat interval, or NaN. */
-  readonly heartbeatMs: number;
 };
 
 /** @throws IdleTimeout, CutOff */
@@ -91,16 +84,14 @@ async function waitForCutOff(
 async function waitForTimeout(
   runtime: Runtime,
   arrived: AbortSignal,
-  { isThere, heartbeatMs }: Server,
+  { isThere }: Server,
 ): Promise<IdleTimeout | null> {
-  await runtime.sleep(probeAfterMs - drainedAfterMs, [arrived]);
+  await runtime.sleep(idleTimeoutMs - drainedAfterMs, [arrived]);
   if (!arrived.aborted) await socketsRead(runtime);
   if (arrived.aborted) return null;
   // Until now, the stream may merely have been idle.
   const probedMs = runtime.nowMs();
   const isUp = await isThere();
-  if (isUp && !(heartbeatMs < probeAfterMs))
-    await runtime.sleep(idleTimeoutMs - probeAfterMs, [arrived]);
   // A pause of this process can also make the probe time out.
   await socketsRead(runtime);
   return arrived.aborted ? null : new IdleTimeout(isUp ? runtime.nowMs() : probedMs, !isUp);

@@ -40,7 +40,6 @@ describe("the compose files", {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-compose-"));
   after(() => rmSync(folder, { recursive: true, force: true }));
   for (const path of [
-    "compose.yaml",
     "compose/laptop.yaml",
     "compose/production.yaml",
     "compose/start-valkey.sh",
@@ -180,13 +179,5 @@ describe("the compose files", {
       [laptop["valkey-1"]?.image, laptop["temporal"]?.image],
       [production["valkey"]?.image, production["temporal"]?.image],
     );
-  });
-
-  test("deploy/compose.yaml keeps its services", () => {
-    assert.deepEqual(Object.keys(servicesOf("compose.yaml", { REDIS_MAXMEMORY: "4gb" })), [
-      "redis",
-      "server",
-      "worker",
-    ]);
   });
 });

@@ -1,9 +1,8 @@
 /**
- * The release step `old-clients`: the client of each earlier release uses keys, TTLs, locks,
- * watches and caches on a cluster of this build, in its newest format. Today's client takes the
- * other part of each scenario, at another datacenter. A release runs those that it has calls for.
- * The clients for Python and Go run in the drivers of their release, beside today's drivers in all
- * languages.
+ * The release step `old-clients`: the client of the previous release uses keys, TTLs, locks,
+ * watches and caches on a cluster of this build. This build's client takes the other part of each
+ * scenario, at another datacenter. The clients for Python and Go run in the drivers of that
+ * release, beside this build's drivers in all languages.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -13,168 +12,140 @@ import { reportCounts } from "../../../scripts/counts.mjs";
 import { buildDrivers, languages } from "../../faults/clients/driver.ts";
 import { startCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { releases as allReleases, builtAt, clientOf, isAtLeast } from "./releases.ts";
+import { builtAt, clientOf, releases } from "./releases.ts";
 
-/** The commits on the command line, or else all releases. */
-const releases = process.argv.length > 2 ? process.argv.slice(2) : allReleases;
+/** The commit on the command line, or else the previous release. */
+const release = process.argv[2] ?? releases.at(-1);
 const until = (what, isMet) => eventually(what, hangTimeoutMs, isMet);
 const valueAt = async (client, key) => (await client.get(key))?.value ?? null;
 
-/** `since` is the first release with the calls of a scenario. */
 const scenarios = {
-  keys: {
-    since: "45021fa",
-    async run({ old, current, prefix, library }) {
-      const key = `${prefix}key`;
-      const counter = `${prefix}counter`;
-      const { version } = await old.put(key, "one", { ifAbsent: true });
-      assert.equal(await valueAt(current, key), "one");
-      await current.put(key, "two");
-      await assert.rejects(
-        old.put(key, "lost", { ifVersion: version }),
-        (error) => error instanceof library.NothingHappened,
+  async keys({ old, current, prefix, library }) {
+    const key = `${prefix}key`;
+    const counter = `${prefix}counter`;
+    const { version } = await old.put(key, "one", { ifAbsent: true });
+    assert.equal(await valueAt(current, key), "one");
+    await current.put(key, "two");
+    await assert.rejects(
+      old.put(key, "lost", { ifVersion: version }),
+      (error) => error instanceof library.NothingHappened,
+    );
+    assert.equal(await valueAt(old, key), "two");
+    await old.checkAndSet(key, { expectOneOf: ["two"] }, new Uint8Array([0xff, 0]));
+    assert.deepEqual(await valueAt(current, key), { base64: "/wA=" });
+    for (const _attempt of [1, 2]) await old.add(counter, 5, { idempotencyKey: `${prefix}once` });
+    assert.equal(await valueAt(current, counter), "5");
+    await old.delete(key);
+    assert.equal(await valueAt(current, key), null);
+    const listed = (await old.list({ prefix })).entries.map((entry) => entry.key);
+    assert.deepEqual(listed, [counter]);
+    const reservations = await Promise.all(
+      [old, current].map((client, nth) => client.reserve(`${prefix}name`, `${nth}`)),
+    );
+    assert.equal(reservations.filter(({ isMine }) => isMine).length, 1);
+  },
+  async watches({ old, current, prefix }) {
+    const seen = [];
+    for await (const { event, data } of old.watch({ prefix, gapFirst: true })) {
+      seen.push(
+        event === "gap" ? event : `${event} ${data.key.slice(prefix.length)} ${data.value ?? ""}`,
       );
-      assert.equal(await valueAt(old, key), "two");
-      await old.checkAndSet(key, { expectOneOf: ["two"] }, new Uint8Array([0xff, 0]));
-      assert.deepEqual(await valueAt(current, key), { base64: "/wA=" });
-      for (const _attempt of [1, 2]) await old.add(counter, 5, { idempotencyKey: `${prefix}once` });
-      assert.equal(await valueAt(current, counter), "5");
-      await old.delete(key);
-      assert.equal(await valueAt(current, key), null);
-      const listed = (await old.list({ prefix })).entries.map((entry) => entry.key);
-      assert.deepEqual(listed, [counter]);
-      const reservations = await Promise.all(
-        [old, current].map((client, nth) => client.reserve(`${prefix}name`, `${nth}`)),
-      );
-      assert.equal(reservations.filter(({ isMine }) => isMine).length, 1);
-    },
-  },
-  watches: {
-    since: "45021fa",
-    async run({ old, current, prefix }) {
-      const seen = [];
-      for await (const { event, data } of old.watch({ prefix, gapFirst: true })) {
-        seen.push(
-          event === "gap" ? event : `${event} ${data.key.slice(prefix.length)} ${data.value ?? ""}`,
-        );
-        if (event === "delete") break;
-        if (event !== "gap") continue;
-        await current.put(`${prefix}a`, "1");
-        await current.put(`outside/${prefix}`, "1");
-        await current.put(`${prefix}a`, "2", { ttlMs: 60_000 });
-        await current.delete(`${prefix}a`);
-      }
-      assert.deepEqual(seen, ["gap", "put a 1", "put a 2", "delete a "]);
-    },
-  },
-  leases: {
-    since: "c018463",
-    async run({ old, current, prefix }) {
-      const lease = await old.lease({ ttlMs: 60_000 });
-      await old.put(`${prefix}key`, "leased", { lease });
-      assert.equal((await current.get(`${prefix}key`)).lease, lease.id);
-      assert.equal(await old.renewLease(lease.id), true);
-      await lease.end();
-      assert.equal(await valueAt(current, `${prefix}key`), null);
-      assert.equal(await old.renewLease(lease.id), false);
-    },
-  },
-  TTLs: {
-    since: "35da3269",
-    async run({ old, current, prefix }) {
-      const short = `${prefix}short`;
-      const replaced = `${prefix}replaced`;
-      await old.put(replaced, "one", { ttlMs: 600_000 });
-      await current.put(replaced, "two", { ttlMs: 600_000 });
-      await old.put(replaced, "three", { ttlMs: 600_000 });
-      await old.put(short, "soon gone", { ttlMs: 2_000 });
-      await until("the key expires", async () => (await valueAt(old, short)) === null);
-      assert.equal(await valueAt(current, replaced), "three");
-      assert.ok((await current.get(replaced)).lease);
-    },
-  },
-  locks: {
-    since: "c018463",
-    async run({ old, current, prefix }) {
-      const tokens = [];
-      const increment = async (client, token) => {
-        tokens.push(token);
-        await client.put(
-          `${prefix}count`,
-          `${Number(await valueAt(client, `${prefix}count`)) + 1}`,
-        );
-      };
-      const turns = [old, current, old, current, old, current];
-      await Promise.all(
-        turns.map((client) =>
-          client.lock(`${prefix}lock`, {}, ({ token }) => increment(client, token)),
-        ),
-      );
-      assert.equal(await valueAt(old, `${prefix}count`), `${turns.length}`);
-      const ascending = [...new Set(tokens)].sort((a, b) => a - b);
-      assert.deepEqual(tokens, ascending);
-      await current.lock(`${prefix}lock`, {}, () =>
-        assert.rejects(
-          old.lock(`${prefix}lock`, { waitMs: 0 }, () => {}),
-          { code: "held" },
-        ),
-      );
-    },
-  },
-  "ordered locks": {
-    since: "35da3269",
-    async run({ old, current, prefix }) {
-      const name = `${prefix}lock`;
-      const tokens = [];
-      const waiters = [];
-      await old.lock(name, { ordered: true }, async ({ token }) => {
-        tokens.push(token);
-        // Each client follows itself and the other one.
-        for (const [nth, client] of [current, old, old, current, current, old].entries()) {
-          waiters.push(
-            client.lock(name, { ordered: true }, async (held) => {
-              assert.ok(held.token > tokens.at(-1));
-              assert.equal(await valueAt(client, `${prefix}served`), nth === 0 ? null : `${nth}`);
-              tokens.push(held.token);
-              await client.put(`${prefix}served`, `${nth + 1}`);
-            }),
-          );
-          await until(
-            `waiter ${nth} is in the queue`,
-            async () => (await old.lockStatus(name)).waiters.length > nth,
-          );
-        }
-        assert.equal(tokens.length, 1);
-      });
-      await Promise.all(waiters);
-    },
-  },
-  "lists that name no read mode": {
-    since: "45021fa",
-    async run({ old, current, prefix }) {
-      for (let written = 1; written <= 20; written++) {
-        await current.put(`${prefix}${written}`, "1");
-        assert.equal((await old.list({ prefix })).entries.length, written);
-      }
-    },
-  },
-  caches: {
-    since: "c018463",
-    async run({ old, current, prefix }) {
+      if (event === "delete") break;
+      if (event !== "gap") continue;
       await current.put(`${prefix}a`, "1");
-      const cache = await old.cache(prefix);
-      assert.equal(cache.get(`${prefix}a`).value, "1");
-      await current.propose([
-        { kind: "set", key: `${prefix}b`, value: "2" },
-        { kind: "delete", key: `${prefix}a` },
-      ]);
-      await until(
-        "the cache has both changes",
-        () => cache.get(`${prefix}a`) === null && cache.get(`${prefix}b`)?.value === "2",
-      );
-      await until("the cache knows its age", () => cache.ageMs() < 5_000);
-      cache.end();
-    },
+      await current.put(`outside/${prefix}`, "1");
+      await current.put(`${prefix}a`, "2", { ttlMs: 60_000 });
+      await current.delete(`${prefix}a`);
+    }
+    assert.deepEqual(seen, ["gap", "put a 1", "put a 2", "delete a "]);
+  },
+  async leases({ old, current, prefix }) {
+    const lease = await old.lease({ ttlMs: 60_000 });
+    await old.put(`${prefix}key`, "leased", { lease });
+    assert.equal((await current.get(`${prefix}key`)).lease, lease.id);
+    assert.equal(await old.renewLease(lease.id), true);
+    await lease.revoke();
+    assert.equal(await valueAt(current, `${prefix}key`), null);
+    assert.equal(await old.renewLease(lease.id), false);
+  },
+  async TTLs({ old, current, prefix }) {
+    const short = `${prefix}short`;
+    const replaced = `${prefix}replaced`;
+    await old.put(replaced, "one", { ttlMs: 600_000 });
+    await current.put(replaced, "two", { ttlMs: 600_000 });
+    await old.put(replaced, "three", { ttlMs: 600_000 });
+    await old.put(short, "soon gone", { ttlMs: 2_000 });
+    await until("the key expires", async () => (await valueAt(old, short)) === null);
+    assert.equal(await valueAt(current, replaced), "three");
+    assert.ok((await current.get(replaced)).lease);
+  },
+  async locks({ old, current, prefix }) {
+    const tokens = [];
+    const increment = async (client, token) => {
+      tokens.push(token);
+      await client.put(`${prefix}count`, `${Number(await valueAt(client, `${prefix}count`)) + 1}`);
+    };
+    const turns = [old, current, old, current, old, current];
+    await Promise.all(
+      turns.map((client) =>
+        client.lock(`${prefix}lock`, {}, ({ token }) => increment(client, token)),
+      ),
+    );
+    assert.equal(await valueAt(old, `${prefix}count`), `${turns.length}`);
+    const ascending = [...new Set(tokens)].sort((a, b) => a - b);
+    assert.deepEqual(tokens, ascending);
+    await current.lock(`${prefix}lock`, {}, () =>
+      assert.rejects(
+        old.lock(`${prefix}lock`, { waitMs: 0 }, () => {}),
+        { code: "held" },
+      ),
+    );
+  },
+  async "ordered locks"({ old, current, prefix }) {
+    const name = `${prefix}lock`;
+    const tokens = [];
+    const waiters = [];
+    await old.lock(name, { ordered: true }, async ({ token }) => {
+      tokens.push(token);
+      // Each client follows itself and the other one.
+      for (const [nth, client] of [current, old, old, current, current, old].entries()) {
+        waiters.push(
+          client.lock(name, { ordered: true }, async (held) => {
+            assert.ok(held.token > tokens.at(-1));
+            assert.equal(await valueAt(client, `${prefix}served`), nth === 0 ? null : `${nth}`);
+            tokens.push(held.token);
+            await client.put(`${prefix}served`, `${nth + 1}`);
+          }),
+        );
+        await until(
+          `waiter ${nth} is in the queue`,
+          async () => (await old.lockStatus(name)).waiters.length > nth,
+        );
+      }
+      assert.equal(tokens.length, 1);
+    });
+    await Promise.all(waiters);
+  },
+  async "lists that name no read mode"({ old, current, prefix }) {
+    for (let written = 1; written <= 20; written++) {
+      await current.put(`${prefix}${written}`, "1");
+      assert.equal((await old.list({ prefix })).entries.length, written);
+    }
+  },
+  async caches({ old, current, prefix }) {
+    await current.put(`${prefix}a`, "1");
+    const cache = await old.cache(prefix);
+    assert.equal(cache.get(`${prefix}a`).value, "1");
+    await current.propose([
+      { kind: "set", key: `${prefix}b`, value: "2" },
+      { kind: "delete", key: `${prefix}a` },
+    ]);
+    await until(
+      "the cache has both changes",
+      () => cache.get(`${prefix}a`) === null && cache.get(`${prefix}b`)?.value === "2",
+    );
+    await until("the cache knows its age", () => cache.ageMs() < 5_000);
+    cache.end();
   },
 };
 
@@ -216,7 +187,6 @@ const driverScenarios = {
     await watch.release();
   },
   locks: (setting) => compete(setting, false),
-  // The drivers of 0.6.0 ignore the option, so their plain calls compete with the queue.
   "ordered locks": (setting) => compete(setting, true),
 };
 
@@ -238,37 +208,31 @@ async function compete({ old, others, key }, ordered) {
   await Promise.all([old, ...others].map(takeTurns));
 }
 
-test("the clients of earlier releases", async (t) => {
-  const libraries = await Promise.all(releases.map((commit) => import(clientOf(builtAt(commit)))));
+test("the clients of the previous release", async (t) => {
+  const checkout = builtAt(release);
+  const library = await import(clientOf(checkout));
   const cluster = await startCluster();
   const current = today.createClient({ endpoints: [cluster.api(2).url] });
   t.after(() => current.close().finally(() => cluster.end()));
   assert.equal((await current.cluster()).format, defaultFormats.newest);
   let count = 0;
-  for (const [nth, library] of libraries.entries()) {
-    const old = library.createClient({ endpoints: [cluster.api(1).url] });
-    for (const [name, { since, run }] of Object.entries(scenarios)) {
-      if (!isAtLeast(releases[nth], since)) continue;
-      await t.test(`${releases[nth]}: ${name}`, () =>
-        run({ old, current, library, prefix: `${releases[nth]}/${name}/` }),
-      );
-      count++;
-    }
-    await old.close();
+  const old = library.createClient({ endpoints: [cluster.api(1).url] });
+  for (const [name, run] of Object.entries(scenarios)) {
+    await t.test(name, () => run({ old, current, library, prefix: `${name}/` }));
+    count++;
   }
+  await old.close();
   const startToday = await buildDrivers();
   const others = languages.map((language, nth) =>
     startToday(t, language, { endpoints: [cluster.api(2 + (nth % 2)).url] }),
   );
-  for (const commit of releases.filter((each) => isAtLeast(each, "168659ef"))) {
-    const start = await buildDrivers(builtAt(commit));
-    for (const language of ["Python", "Go"] as const) {
-      const old = start(t, language, { endpoints: [cluster.api(1).url] });
-      for (const [name, run] of Object.entries(driverScenarios)) {
-        const key = `${commit}/${language}/${name}/`;
-        await t.test(`${commit} in ${language}: ${name}`, () => run({ old, others, key }));
-        count++;
-      }
+  const start = await buildDrivers(checkout);
+  for (const language of ["Python", "Go"] as const) {
+    const old = start(t, language, { endpoints: [cluster.api(1).url] });
+    for (const [name, run] of Object.entries(driverScenarios)) {
+      const key = `${language}/${name}/`;
+      await t.test(`${language}: ${name}`, () => run({ old, others, key }));
+      count++;
     }
   }
   reportCounts({ scenarios: count });

@@ -1,14 +1,10 @@
-/**
- * The three clients on a healthy cluster of real processes. EPOXY_TEST_SERVER names a commit or a
- * built checkout to run the cluster from.
- */
+/** The three clients on a healthy cluster of real processes. */
 import assert from "node:assert/strict";
 import { readFileSync, renameSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { baselineLauncher } from "../../../bench/etcd/programs.ts";
 import { layoutOf } from "../../../cli/dev/layout.ts";
 import { serverSpec } from "../../../cli/dev/processes.ts";
 import { launcher, packageRoot } from "../../../cli/package-root.ts";
@@ -40,7 +36,7 @@ const HOUR_MS = 3_600_000;
 
 let cluster: TestCluster;
 let start: StartDriver;
-let epoxy = launcher;
+const epoxy = launcher;
 
 type Seen = { readonly idempotencyKey: unknown; readonly token?: string; text: string };
 
@@ -82,10 +78,8 @@ describe("the client contract", {
   timeout: scaled(900_000),
 }, () => {
   before(async () => {
-    const server = process.env["EPOXY_TEST_SERVER"];
-    if (server) epoxy = await baselineLauncher(server, new AbortController().signal);
     start = await buildDrivers();
-    cluster = await startCluster({ learners: 1, noRestart: true, program: epoxy });
+    cluster = await startCluster({ learners: 1, noRestart: true });
   });
   after(() => cluster?.end());
 
@@ -400,9 +394,7 @@ describe("the client contract", {
     });
   });
 
-  test("at a server that accepts JWTs", {
-    skip: process.env["EPOXY_TEST_SERVER"] && "that server may not know identities",
-  }, async (t) => {
+  test("at a server that accepts JWTs", async (t) => {
     const issuer = testIssuer();
     const down = await serveJwks(t, issuer.jwks);
     down.respond = (_request, response) => response.writeHead(503).end();
@@ -536,11 +528,11 @@ async function restartServer(t: TestContext, config: string, ca?: string): Promi
   );
   const place = layout.datacenters[SECURED - 1];
   const { args, env } = serverSpec(
-    { programs: { epoxy, temporal: "" }, layout, place, wan: null, isFormed: true },
+    { programs: { epoxy: launcher, temporal: "" }, layout, place, wan: null, isFormed: true },
     0,
   );
   const server = spawnEpoxy([...args.slice(args.indexOf("server")), "--config", config], {
-    program: epoxy,
+    program: launcher,
     env,
   });
   t.after(() => server.stop("SIGKILL"));

@@ -5,29 +5,23 @@
  *                        cut-responses
  *   --seconds N          of each fault; default 20, which outlasts a lock's default TTL
  *   --endpoints 2|3|4    of each client; default 4, of which one is the learner
- *   --server COMMIT|DIR  runs the cluster from that commit, or from the built checkout in that
- *                        folder
  * Exits with code 1 if a check fails, or if a pause exceeds its bound.
  */
-import { baselineLauncher } from "../../../bench/etcd/programs.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { withoutGo, withoutPython } from "../../clients/toolchains.ts";
-import { builtAt } from "../../deploy/install/releases.ts";
+import { builtAt, releases } from "../../deploy/install/releases.ts";
 import { faults } from "./faults.ts";
 import { type FaultName, type Report, runClients } from "./run.ts";
 
 const WRITE_PAUSE_MS_MAX = 6_000;
 const WATCH_PAUSE_MS_MAX = 12_000;
-/** 0.6.0, the last release whose ordered locks are never handed over. */
-const RELEASE = "168659ef";
 
 const values = readOptions(import.meta.url, {
   seed: { type: "string", default: String(Date.now()) },
   fault: { type: "string", multiple: true, default: Object.keys(faults) },
   seconds: { type: "string", default: "20" },
   endpoints: { type: "string", default: "4" },
-  server: { type: "string" },
 });
 const problem = withoutPython || withoutGo;
 if (problem) refuse(problem);
@@ -36,13 +30,8 @@ for (const name of values.fault)
 if (!(Number(values.seconds) >= 0)) refuse(`--seconds must be a number, not "${values.seconds}"`);
 if (!/^[234]$/.test(values.endpoints))
   refuse(`--endpoints must be 2, 3 or 4, not "${values.endpoints}"`);
-const epoxy =
-  values.server &&
-  (await baselineLauncher(values.server, new AbortController().signal).catch((error: Error) =>
-    refuse(error.message),
-  ));
 
-console.log(`seed ${values.seed}, servers of ${values.server ?? "this checkout"}`);
+console.log(`seed ${values.seed}`);
 const endings: (() => unknown)[] = [];
 try {
   const report = await runClients(
@@ -52,8 +41,7 @@ try {
       faults: values.fault as FaultName[],
       faultMs: Number(values.seconds) * 1_000,
       endpoints: Number(values.endpoints),
-      epoxy,
-      released: builtAt(RELEASE),
+      released: builtAt(releases.at(-1)),
     },
   );
   process.exitCode = print(report) ? 0 : 1;

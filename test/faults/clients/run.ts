@@ -49,9 +49,7 @@ export type Plan = {
   readonly faultMs: number;
   /** How many endpoints a client has, from 2 to 4. */
   readonly endpoints: number;
-  /** The launcher of the servers. Default: this build's. */
-  readonly epoxy?: string | undefined;
-  /** A checkout of 0.6.0, whose clients then take the shared locks too. */
+  /** A checkout of the previous release, whose clients then take the shared locks too. */
   readonly released?: string;
 };
 export type Row = {
@@ -82,7 +80,7 @@ type Client = {
 };
 type Run = Report & {
   readonly cluster: TortureCluster;
-  readonly issuer: Issuer | null;
+  readonly issuer: Issuer;
   readonly clients: readonly Client[];
 };
 
@@ -94,12 +92,11 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   const start = await buildDrivers();
   const startReleased = plan.released === undefined ? null : await buildDrivers(plan.released);
   // The servers of another build may not know identities.
-  const configured = plan.epoxy === undefined;
-  const issuer = configured ? await startIssuer(t) : null;
-  const cluster = await startTortureCluster(3, { learners: 1, epoxy: plan.epoxy, configured });
+  const issuer = await startIssuer(t);
+  const cluster = await startTortureCluster(3, { learners: 1, configured: true });
   t.after(() => cluster.end());
-  await issuer?.require(cluster);
-  const token = issuer && { tokenFile: issuer.tokenFile };
+  await issuer.require(cluster);
+  const token = { tokenFile: issuer.tokenFile };
   const others = rng.shuffle([2, 3, 4].slice(0, plan.endpoints - 1)).map((n) => cluster.api(n).url);
   const history: History = { operations: [], holdings: [], gaveUp: [] };
   const port = await freeBase();
@@ -119,27 +116,19 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
       return { driver, proxy, lock, pinned, pinnedProxy };
     }),
   );
-  const { text: routes } = await adminApi(cluster, 3).request("GET", "/openapi.json");
-  const hasQueue = configured || routes.includes('"acquireLock"');
   const contenders: Contender[] = [];
   for (const { driver, pinned, pinnedProxy } of clients) {
     const { language } = driver;
     const add = (kind: string, by: Driver, options: Omit<Contender, "name" | "driver">) =>
       contenders.push({ name: `${language} ${kind}`, driver: by, ...options });
-    const isTypeScript = language === "TypeScript";
     add("plain", driver, { ordered: false });
-    if (hasQueue || isTypeScript) {
-      add("ordered", driver, { ordered: true });
-      add("impatient", driver, { ordered: true, mayGiveUp: true });
-      add("impatient and pinned", pinned, { ordered: true, mayGiveUp: true });
-    } else
-      await assert.rejects(driver.call({ op: "lock", key: "refused", ordered: true }), {
-        code: "notFound",
-      });
+    add("ordered", driver, { ordered: true });
+    add("impatient", driver, { ordered: true, mayGiveUp: true });
+    add("impatient and pinned", pinned, { ordered: true, mayGiveUp: true });
     // The requests at the other proxy show whether today's client fails back.
     const old = startReleased?.(t, language, { ...token, endpoints: [pinnedProxy.url, ...others] });
-    if (old) add("0.6.0 plain", old, { ordered: false });
-    if (old && isTypeScript) add("0.6.0 ordered", old, { ordered: true });
+    if (old) add("released plain", old, { ordered: false });
+    if (old) add("released ordered", old, { ordered: true });
   }
   const violations: string[] = [];
   const fail = (error: Error) => void violations.push(error.message);
@@ -184,7 +173,7 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
       "each client lists at the learner",
       () => listedAtLearner.size === atLearner.length,
     );
-    if (hasQueue) await until("a lock is handed over", () => locks.handOvers() > 0);
+    await until("a lock is handed over", () => locks.handOvers() > 0);
   } catch (error) {
     fail(error as Error);
   }
@@ -260,7 +249,7 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
   await Promise.all([
     sleep(faultMs),
     // No server has the new key when the clients fail over.
-    run.issuer?.rotateKey(),
+    run.issuer.rotateKey(),
     untilEach(`a write of the pinned client has the status ${failure}`, ({ pinned }) =>
       history.operations
         .slice(before)

@@ -16,11 +16,11 @@ const [url = "", key = "", ttlMs] = process.argv.slice(2);
 const client = createClient({ endpoints: [url] });
 for (;;) {
   try {
-    await client.lock(key, { ttlMs: Number(ttlMs) }, async ({ isSure, token }) => {
+    await client.lock(key, { ttlMs: Number(ttlMs) }, async ({ isValid, token }) => {
       for (let isNew = true; ; isNew = false) {
         // The time is taken first, so that it is one at which the lock was held.
         const atMs = Date.now();
-        if (!isSure()) return;
+        if (!isValid()) return;
         process.send?.({ token, atMs, isNew } satisfies HolderReport);
         await sleep(20);
       }

@@ -2,8 +2,8 @@
 import type {
   Client,
   CommandJson,
-  KeyAnswer,
-  ProposalAnswer,
+  KeyResponse,
+  ProposalResponse,
 } from "../../../../epoxy-client/src/client.ts";
 import { checkHistory } from "../../../../sim/checker/check-history.ts";
 import type { Command, Operation, Result } from "../../../../sim/checker/history.ts";
@@ -79,7 +79,7 @@ function createRecorder({ stack }: Work) {
       endNs: nowNs(),
       ...rest,
     } as Operation);
-  const resultOf = (found: Pick<KeyAnswer, "value" | "version"> | null | undefined) =>
+  const resultOf = (found: Pick<KeyResponse, "value" | "version"> | null | undefined) =>
     found == null ? { value: null } : { value: found.value, version: found.version };
   return {
     operations,
@@ -109,7 +109,7 @@ async function callOnce(work: Work, client: Client, recorder: Recorder): Promise
   const key = `${prefix}${rng.pick(REGISTERS)}`;
   const value = recorder.value();
   const options = shortTimeout(work, 0.1);
-  const first = ({ results }: ProposalAnswer) => results[0] as Result;
+  const first = ({ results }: ProposalResponse) => results[0] as Result;
   const written = ({ version }: { version: number }) => ({ ok: true, version });
   const put = () =>
     recorder.write({ kind: "set", key, value }, client.put(key, value, options).then(written));
@@ -186,7 +186,7 @@ type Compound = {
 async function readEach(
   { work: { stack, prefix }, recorder }: Compound,
   kind: string,
-  read: (prefix: string) => Promise<readonly KeyAnswer[]>,
+  read: (prefix: string) => Promise<readonly KeyResponse[]>,
 ): Promise<void> {
   const startNs = recorder.nowNs();
   const tried = await attempt(read(prefix));
@@ -214,7 +214,7 @@ const compoundCalls = {
   },
   list: (call: Compound) =>
     readEach(call, "list", async (prefix) => {
-      const entries: KeyAnswer[] = [];
+      const entries: KeyResponse[] = [];
       for await (const entry of call.client.listAll({ prefix })) entries.push(entry);
       return entries;
     }),

@@ -2,21 +2,17 @@
  * The record of who held which lock, and the checks of spec/LEASES.md L2, L7 and step 23a. It
  * outlives restores.
  */
-import type {
-  Client,
-  Holding,
-  LockHandle,
-  LockOptions,
-} from "../../../../epoxy-client/src/client.ts";
+import type { Client, LockHandle, LockOptions } from "../../../../epoxy-client/src/client.ts";
 import { isLossReason } from "../../../../epoxy-client/src/kv/leases.ts";
 import type { Stack } from "../stack.ts";
 
 export type Holdings = ReturnType<typeof createHoldings>;
+export type Held = Pick<LockHandle, "token" | "signal" | "isValid">;
 type Acquired = {
   readonly token: number;
   readonly atMs: number;
   readonly restores: number;
-  readonly held: Holding;
+  readonly held: Held;
   readonly limit: number;
   readonly handOver: How["handOver"];
 };
@@ -63,14 +59,14 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
      *   order
      * @param handOver the kind of caller, if it is an ordered lock and so takes part in hand-overs
      */
-    acquired(name: string, held: Holding, { startedMs, isBroken, limit = 1, handOver }: How): void {
+    acquired(name: string, held: Held, { startedMs, isBroken, limit = 1, handOver }: How): void {
       const { token } = held;
       const earlier = byName.get(name) ?? [];
       stack.count(restores > 0 ? "lock: acquired after a restore" : "lock: acquired");
       if (!Number.isSafeInteger(token))
         stack.violation(`the fencing token ${token} is not below 2^53`);
       for (const other of earlier) {
-        const isExclusive = !isBroken && held.isSure() && (limit === 1 || limit !== other.limit);
+        const isExclusive = !isBroken && held.isValid() && (limit === 1 || limit !== other.limit);
         if (
           token === other.token ||
           (token < other.token && (isExclusive || other.atMs < startedMs))
@@ -78,7 +74,7 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
           stack.violation(
             `${name} was acquired with the fencing token ${token} after ${other.token}`,
           );
-        if (isExclusive && other.restores === restores && other.held.isSure())
+        if (isExclusive && other.restores === restores && other.held.isValid())
           stack.violation(
             `the holders of ${name} with tokens ${other.token} and ${token} are both valid`,
           );
@@ -91,8 +87,8 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
           );
       }
       const valid =
-        earlier.filter((other) => other.restores === restores && other.held.isSure()).length + 1;
-      if (limit > 1 && !isBroken && held.isSure()) {
+        earlier.filter((other) => other.restores === restores && other.held.isValid()).length + 1;
+      if (limit > 1 && !isBroken && held.isValid()) {
         if (valid === limit) stack.count("semaphore: full");
         if (valid > limit)
           stack.violation(

@@ -48,7 +48,7 @@ async function holdAndRevoke(
   const lease = granted.value;
   const expectKey = async (when: string) => {
     const read = await attempt(client.get(key));
-    if (read.status !== "ok" || !lease.isSure()) return;
+    if (read.status !== "ok" || !lease.isValid()) return;
     stack.count("lease: key checked");
     if (read.value?.lease !== lease.id)
       stack.violation(`${key} is ${JSON.stringify(read.value)} ${when}, while its lease is valid`);
@@ -58,7 +58,7 @@ async function holdAndRevoke(
       if (work.rng.chance(0.2)) await updateLeased(work, client, key, lease.isValid);
       await expectKey("after it was written");
     }
-    const ending = attempt(client.endLease(lease.id, shortTimeout(work, 0.5)));
+    const ending = attempt(client.revokeLease(lease.id, shortTimeout(work, 0.5)));
     const [ended] = await Promise.all([
       ending,
       work.rng.chance(0.5) && updateLeased(work, client, key, () => false),
@@ -67,7 +67,7 @@ async function holdAndRevoke(
     if (ended.status === "fail")
       await work.rest(4_000).then(() => expectKey("after endLease ended with NothingHappened"));
   }
-  return (await attempt(lease.end())).status === "ok";
+  return (await attempt(lease.revoke())).status === "ok";
 }
 
 /**

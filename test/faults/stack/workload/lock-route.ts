@@ -1,9 +1,10 @@
 /**
  * A caller of `POST /v1/leases/ID/acquire` that acts as the Python and Go clients do (LEASES 24a).
  */
-import type { Client, Holding, LeaseHandle } from "../../../../epoxy-client/src/client.ts";
+import type { Client, LeaseHandle } from "../../../../epoxy-client/src/client.ts";
 import { sendAcquire } from "../../../support/lock-route.ts";
 import { transportOf } from "../clients.ts";
+import type { Held } from "./holdings.ts";
 import { attempt, shortTimeout, type Work } from "./work.ts";
 
 export type RouteCall = {
@@ -12,7 +13,7 @@ export type RouteCall = {
   readonly handOver: boolean;
   readonly waitMs: number | undefined;
   /** @param startedMs when the first request with this lease was sent */
-  hold(held: Holding & { readonly lease: LeaseHandle }, startedMs: number): Promise<void>;
+  hold(held: Held & { readonly lease: LeaseHandle }, startedMs: number): Promise<void>;
   onRevoked(lease: string): Promise<void>;
 };
 

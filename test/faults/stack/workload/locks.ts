@@ -2,8 +2,8 @@
  * Locks and elections: contenders, an operator who breaks a lock, and a standby that must take
  * over.
  */
-import type { Client, Holding, LockHandle } from "../../../../epoxy-client/src/client.ts";
-import { type Holdings, lockChecked } from "./holdings.ts";
+import type { Client, LockHandle } from "../../../../epoxy-client/src/client.ts";
+import { type Held, type Holdings, lockChecked } from "./holdings.ts";
 import { type Actor, attempt, eventually, insist, type Work } from "./work.ts";
 
 /**
@@ -29,7 +29,7 @@ export function contenders(holdings: Holdings, name: string): Actor {
           waitMs: rng.pick([0, 2_000, undefined]),
           signal: stopped,
         };
-        const hold = async (held: Holding) => {
+        const hold = async (held: Held) => {
           holdings.acquired(name, held, { startedMs, isBroken: false });
           // It ignores its signal, as a paused process would.
           await work.rest(rng.pick([300, 300, 5_000]));
@@ -61,7 +61,7 @@ export function brokenLocks(holdings: Holdings): Actor {
       const how = rng.pick(["revoke", "delete", "overwrite"] as const);
       if ((await attempt(breakLock(operator, name, how))).status === "ok") {
         const next = how === "overwrite" ? null : await elect(operator, "second");
-        if (await staysUnaware(work, holder, name, () => held.signal.aborted && !held.isSure()))
+        if (await staysUnaware(work, holder, name, () => held.signal.aborted && !held.isValid()))
           stack.violation(
             `the holder of ${name} was not notified of the ${how}, though it is connected`,
           );
@@ -82,7 +82,7 @@ async function breakLock(
   if (how === "delete") return client.delete(name);
   if (how === "overwrite") return client.put(name, "foreign");
   const lease = (await client.get(name))?.lease;
-  return lease === undefined ? null : client.endLease(lease);
+  return lease === undefined ? null : client.revokeLease(lease);
 }
 
 /**

@@ -1,6 +1,6 @@
-"""A program that was right with 0.6.0, and must still run and pass mypy. Never edit it.
+"""A program that was right with 0.7.0, and must still run and pass mypy. Never edit it.
 
-Usage: python program_of_0_6_0.py URL PREFIX
+Usage: python program_of_0_7_0.py URL PREFIX
 """
 
 import asyncio
@@ -55,7 +55,7 @@ def keys(db: Client) -> None:
 
 def locks(db: Client) -> None:
     def increment(_: int) -> int:
-        with db.lock(name, owner="me", ttl=600, wait=None) as lock:
+        with db.lock(name, owner="me", ttl=600, wait=None, ordered=True) as lock:
             db.put(counter, str(int(db.get(counter) or 0) + 1))
             return lock.token
 
