@@ -140,17 +140,18 @@ export const steps: readonly Step[] = [
   },
   {
     name: "upgrade",
-    what: "Rolling upgrades from each release and back, with ordered locks and an unfinished membership change, without a failed request, and then `epoxy verify`",
+    what: "A rolling upgrade from the previous release and back, without a failed request. The stores, workflows, backup and export of each older release, after all its processes were killed under load",
     limit:
-      "PostgreSQL only from 0.2.0 and the last two releases. Two learners only from the last release. Locks from 0.2.0 on, and membership changes from 0.5.0 on.",
+      "The unfinished membership change waits for a datacenter that has not started. Learners and ordered locks only in the rolling upgrade.",
     commands: [
-      // The words are the commit, the store, the servers of each datacenter, and the learners.
-      `${previous} redis 1 2`,
-      `${previous} postgres 1 2`,
-      ...releases.slice(-2).flatMap((commit) => [`${commit} redis 2`, `${commit} postgres 2`]),
-      ...releases.slice(0, -2),
-      "35da3269 postgres",
-    ].map((words) => `${TSX} test/deploy/install/upgrade.ts ${words}`),
+      // The words are the store, the servers of each datacenter, and the learners.
+      ...["redis 1 2", "postgres 1 2", "redis 2", "postgres 2"].map(
+        (words) => `upgrade.ts ${previous} ${words}`,
+      ),
+      ...releases.slice(0, -1).map((commit) => `upgrade-stopped.ts ${commit}`),
+      // The first two builds lack PostgreSQL.
+      ...releases.slice(2, -1).map((commit) => `upgrade-stopped.ts ${commit} postgres`),
+    ].map((words) => `${TSX} test/deploy/install/${words}`),
     lacks: () => history() ?? postgres(),
   },
   {

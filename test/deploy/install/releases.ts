@@ -1,10 +1,12 @@
 /** The builds of earlier releases, from the git history. */
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { promisify } from "node:util";
 import { root } from "../../../scripts/setup/run.mjs";
+import { hangTimeoutMs } from "../../support/wait.ts";
 
 /** 0.1.0, a build between it and 0.2.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0, 0.6.0 and 0.7.0. */
 export const releases = [
@@ -42,6 +44,15 @@ export function builtAt(name: string): string {
     stdio: "inherit",
   });
   return checkout;
+}
+
+/**
+ * Returns what the command printed, and throws unless it succeeds.
+ * @param program the `epoxy.mjs` of a build
+ */
+export async function runEpoxy(program: string, ...words: string[]): Promise<string> {
+  const options = { timeout: hangTimeoutMs };
+  return (await promisify(execFile)(process.execPath, [program, ...words], options)).stdout;
 }
 
 /** Resolves the public import path, because the file behind it differs between releases. */

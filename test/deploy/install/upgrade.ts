@@ -1,40 +1,37 @@
 /**
  * `node --import tsx test/deploy/install/upgrade.ts [COMMIT [STORE [SERVERS [LEARNERS]]]]`, in the
- * release step `upgrade`: a rolling upgrade of a real earlier build, by default the first release
+ * release step `upgrade`: a rolling upgrade of a real earlier build, by default the previous release
  * on Redis, with three voters and no learner. With several servers in a datacenter, both builds
  * serve from one store for a while. Every process is restarted from this build, back from the
  * earlier one, and from this one again. Then the cluster gets the newest format and a lock.
- * Meanwhile programs with the earlier client library and with this one read and write at every
- * datacenter: no request may fail, no acknowledged write may be lost, and `epoxy verify` must find
- * no difference. From 0.2.0 on, both libraries also hold and await ordered locks. From 0.5.0 on, a
- * datacenter joins and leaves under each build, and its addition begins before each upgrade.
+ * Meanwhile programs with the earlier client library and with this one read, write and take ordered
+ * locks at every datacenter: no request may fail, no acknowledged write may be lost, and
+ * `epoxy verify` must find no difference. A datacenter joins and leaves under each build, and its
+ * addition begins before each upgrade.
  */
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 import { type Client, createClient } from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
-import { findRedis, findTemporal } from "../../../scripts/tools.mjs";
 import { bodyOf } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { builtAt, clientOf, isAtLeast } from "./releases.ts";
+import { builtAt, clientOf, releases } from "./releases.ts";
 import { startLocks } from "./upgrade-locks.ts";
-import { beginAddition, untilCoordinatorResponds } from "./upgrade-members.ts";
+import { assertVerified, beginAddition, untilCoordinatorResponds } from "./upgrade-members.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 /** What an installed package has, beside those that it depends on. */
 const installed = ["package.json", "cli/epoxy.mjs", "scripts/build.mjs", "dist", "deploy"];
 const keysEach = 5;
 
-const [commit = "45021fa", store, servers, learnerCount] = process.argv.slice(2);
+const [commit = releases.at(-1), store, servers, learnerCount] = process.argv.slice(2);
 const voters = [1, 2, 3];
 const learners = Array.from({ length: Number(learnerCount ?? 0) }, (_, i) => voters.length + 1 + i);
 const datacenters = [...voters, ...learners];
@@ -44,7 +41,6 @@ const program = join(place, "cli", "epoxy.mjs");
 let cluster: TestCluster | null = null;
 try {
   const earlier = builtAt(commit);
-  if (commit === "cb59a565") await assertModulesDoNotMix(earlier);
   install(earlier);
   cluster = await startCluster({
     program,
@@ -52,16 +48,14 @@ try {
     store,
     servers: servers && Number(servers),
     learners: learnerCount && learners.length,
-    env: withRedisOnPath(),
   });
   for (const learner of learners) await untilReady(cluster, learner, 1);
   const libraries = [createClient, (await import(clientOf(earlier))).createClient];
   const load = startLoad(cluster, libraries);
-  const locks = isAtLeast(commit, "35da3269") ? await startLocks(load.clients) : null;
-  await locks?.progress();
+  const locks = await startLocks(load.clients);
+  await locks.progress();
   let lastId = datacenters.length;
-  const changesMembers = isAtLeast(commit, "88728a75");
-  const begin = () => (changesMembers ? beginAddition(cluster, program, ++lastId) : null);
+  const begin = () => beginAddition(cluster, program, ++lastId);
   // The learners are upgraded last, and then first, since an operator may choose either order.
   for (const [name, from, order] of [
     ["this build", root, datacenters],
@@ -70,18 +64,21 @@ try {
   ] as const) {
     const isRollback = from === earlier;
     // A rollback finds the coordinator busy in the runs with learners, and idle in the others.
-    let finishAddition = isRollback && learners.length === 0 ? null : await begin();
+    let addition = isRollback && learners.length === 0 ? null : await begin();
     install(from);
     for (const datacenter of order) {
       await restart(cluster, datacenter, load.answered);
-      await locks?.progress();
+      await locks.progress();
     }
     console.log(`all processes are of ${name}: ${load.answered()} requests so far`);
-    if (isRollback && finishAddition === null && changesMembers)
-      await untilCoordinatorResponds(cluster);
-    finishAddition ??= await begin();
-    await finishAddition?.({ isRollback });
-    await locks?.progress();
+    if (addition === null) await untilCoordinatorResponds(cluster);
+    addition ??= await begin();
+    await addition.finish();
+    await addition.remove();
+    const isSameRun = await addition.isInSameRun();
+    assert.ok(isRollback || isSameRun, "the coordinator's run did not survive the upgrade");
+    console.log(`dc-${lastId} has joined and left, in ${isSameRun ? "the same" : "a new"} run`);
+    await locks.progress();
   }
   const { api } = cluster;
   await eventually("the cluster has the newest format", hangTimeoutMs, async () => {
@@ -94,10 +91,10 @@ try {
     );
   });
   const client = createClient({ endpoints: [api(2).url] });
-  await client.lock("a lock", {}, async ({ isSure }) => assert.ok(isSure()));
+  await client.lock("a lock", {}, async ({ isValid }) => assert.ok(isValid()));
   await client.close();
-  await locks?.progress();
-  const turns = (await locks?.stop()) ?? 0;
+  await locks.progress();
+  const turns = await locks.stop();
   const written = await load.stop();
   for (const [key, value] of written)
     for (const datacenter of datacenters)
@@ -113,14 +110,7 @@ try {
       `the list at dc-${datacenter}`,
     );
   }
-  const verify = [program, "verify", "--api", api(1).url];
-  const { stdout } = await promisify(execFile)(process.execPath, verify);
-  assert.deepEqual(
-    /records checked in (.*): no differences/.exec(stdout)?.[1].split(", ").sort(),
-    datacenters.map((datacenter) => `dc-${datacenter}`),
-    stdout,
-  );
-  console.log(`epoxy verify: ${stdout.trim()}`);
+  await assertVerified(program, api(1), datacenters);
   console.log(
     `format ${defaultFormats.newest} and a lock; ${load.answered()} requests and ${turns} turns at an ordered lock succeeded, and none failed`,
   );
@@ -129,23 +119,6 @@ try {
   await cluster?.end();
   if (process.env["EPOXY_TEST_KEEP"] === undefined)
     rmSync(folder, { recursive: true, force: true });
-}
-
-/**
- * The first releases look only for `redis-server` on PATH, while the set-up may have put Valkey
- * into its cache.
- */
-function withRedisOnPath(): Record<string, string> {
-  symlinkSync(findRedis(), join(folder, "redis-server"));
-  return { PATH: `${folder}${delimiter}${process.env["PATH"]}`, TEMPORAL_CLI: findTemporal() };
-}
-
-/** 0.4.0 does not notice that its package was replaced before it loaded its PostgreSQL store. */
-async function assertModulesDoNotMix(earlier: string): Promise<void> {
-  install(earlier);
-  const { openStore } = await import(join(place, "dist/server/store/open.js"));
-  install(root);
-  await assert.rejects(openStore({ url: "postgres://127.0.0.1:1/epoxy" }), SyntaxError);
 }
 
 /** Replaces the package under running processes, as npm does. */
@@ -209,7 +182,7 @@ function startLoad({ api }: TestCluster, libraries: readonly (typeof createClien
         endpoints: [api(datacenter).url, ...endpoints],
         readFromLearners: true,
       };
-      const client = create({ endpoints, timeoutMs: 20_000, triesMax: 50, ...atLearner });
+      const client = create({ endpoints, timeoutMs: 20_000, maxAttempts: 50, ...atLearner });
       clients.push(client);
       for (let i = 0; !isOver; i++, responded++) {
         const key = `upgrade/${datacenter}/${library}/${i % keysEach}`;
