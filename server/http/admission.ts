@@ -66,6 +66,8 @@ export type AdmissionInput = {
    */
   readonly busyFromShare: number;
   readonly responsesBytesMax: number;
+  /** Awaited when a page's turn has come. */
+  readonly beforePage?: () => Promise<void> | undefined;
 };
 
 const SLOT_MS = 100;
@@ -91,6 +93,7 @@ export function createAdmission({
   waitMaxMs,
   busyFromShare,
   responsesBytesMax,
+  beforePage,
 }: AdmissionInput): Admission {
   const completed = createWindow(THROUGHPUT_SLOTS, (a, b) => a + b);
   const fewest = createWindow(STANDING_SLOTS, Math.min);
@@ -146,15 +149,13 @@ export function createAdmission({
     }
   };
 
-  async function inTurn<T>(work: () => Promise<T>): Promise<T> {
+  function inTurn<T>(work: () => Promise<T>): Promise<T> {
     const queuedMs = clock.monotonicMs();
-    const release = await pages.acquire(1);
-    try {
+    return pages.withPermit(async () => {
+      await beforePage?.();
       if (clock.monotonicMs() - queuedMs > PAGE_WAIT_MS_MAX) throw tooManyResponses();
-      return await work();
-    } finally {
-      release();
-    }
+      return work();
+    });
   }
 
   const readPage: Admission["readPage"] = (work) => run(() => inTurn(work), { cost: "cheap" });

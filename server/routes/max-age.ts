@@ -66,7 +66,7 @@ type BoundedRead<T> = {
   readonly timeoutMs: number;
   /** The number of keys, for admission control. */
   readonly commands?: number;
-  /** Whether it reads a page of a list, of which only a few are read at once. */
+  /** Only a few pages of lists are read at once. For a page, `linearizable` admits itself. */
   readonly isPage?: boolean;
   /** Null if the store is not known to be fresh enough. */
   local(timeoutMs: number): Promise<T | null>;
@@ -99,8 +99,9 @@ export async function readBounded<T>(
     ? readPage()
     : admission.run(() => local(timeoutMs), { cost: "cheap", commands }));
   if (result !== null) return { result, read: "local" };
+  const ordered = () => linearizable(leftMs());
   return {
-    result: await admission.run(() => linearizable(leftMs()), { cost: "shared", commands }),
+    result: await (isPage ? ordered() : admission.run(ordered, { commands })),
     read: "linearizable",
   };
 }
