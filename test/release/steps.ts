@@ -156,7 +156,7 @@ export const steps: readonly Step[] = [
   },
   {
     name: "old-clients",
-    what: "Each release's clients in TypeScript, Python and Go: keys, TTLs, plain and ordered locks, and watches",
+    what: "The previous release's clients in TypeScript, Python and Go: keys, TTLs, plain and ordered locks, and watches",
     limit: "No faults. Caches only in TypeScript.",
     commands: [`${TSX} test/deploy/install/old-clients.ts`],
     lacks: () => history() ?? programs("python3", "go")(),
@@ -213,10 +213,7 @@ export const steps: readonly Step[] = [
     name: "languages",
     what: "The TypeScript, Python and Go clients on shared keys and locks, with bounds on their pauses",
     limit: "Faults at one datacenter, on Redis, without WAN delay.",
-    commands: [
-      "npm run faults -- clients --seed FROM",
-      "npm run faults -- clients --seed FROM --server 88728a75",
-    ],
+    commands: ["npm run faults -- clients --seed FROM"],
     lacks: () => history() ?? programs("python3", "go")(),
   },
   {

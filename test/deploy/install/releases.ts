@@ -20,11 +20,6 @@ export const releases = [
   "290e9513",
 ];
 
-/** Whether a commit has what `release` introduced. One that is no release counts as newer. */
-export function isAtLeast(commit: string, release: string): boolean {
-  return !releases.slice(0, releases.indexOf(release)).includes(commit);
-}
-
 /** A checkout of the commit with its build. It is kept for the next time. */
 export function builtAt(name: string): string {
   const id = execFileSync("git", ["rev-parse", "--short=12", `${name}^{commit}`], {

@@ -29,13 +29,13 @@ const voters = [1, 2, 3];
 test(`this build opens what ${commit} stored in ${store}`, async (t) => {
   const program = join(builtAt(commit), "cli", "epoxy.mjs");
   const folder = temporaryFolder(t);
-  const [data, backup, exported] = ["data", "backup", "export"].map((name) => join(folder, name));
+  const [backup, exported] = [join(folder, "backup"), join(folder, "export")];
   // The first releases look only for `redis-server` on PATH, while the set-up may have put Valkey
   // into its cache.
   symlinkSync(findRedis(), join(folder, "redis-server"));
   const env = { PATH: `${folder}${delimiter}${process.env["PATH"]}`, TEMPORAL_CLI: findTemporal() };
   // The first release has no `--store`.
-  const earlier = await startCluster({ program, data, env, ...(store !== "redis" && { store }) });
+  const earlier = await startCluster({ program, env, ...(store !== "redis" && { store }) });
   const { api, port } = earlier;
   let cluster = earlier;
   try {
@@ -55,7 +55,7 @@ test(`this build opens what ${commit} stored in ${store}`, async (t) => {
     const addition = await beginAddition(earlier, launcher, 4);
     await load.interrupt(300, earlier.killEverything);
 
-    cluster = await startCluster({ data, port });
+    cluster = await startCluster({ data: earlier.folder, port });
 
     await t.test("the cluster reaches format 9 by itself", async () => {
       for (const voter of voters)
