@@ -36,7 +36,6 @@ const HOUR_MS = 3_600_000;
 
 let cluster: TestCluster;
 let start: StartDriver;
-const epoxy = launcher;
 
 type Seen = { readonly idempotencyKey: unknown; readonly token?: string; text: string };
 
