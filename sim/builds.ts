@@ -23,8 +23,8 @@ export const thisBuild = {
 export type Build = typeof thisBuild;
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
-/** What a replica and its store in memory import. The place of `retry/` varies by release. */
-const FOLDERS = ["proposals", "protocol", "*retry/backoff.ts"];
+/** What a replica and its store in memory import. */
+const FOLDERS = ["proposals", "protocol", "lib/retry/backoff.ts"];
 
 /** Loads the replica of a commit from the git history. Its ports must be those of this build. */
 export async function loadBuild(commit: string): Promise<Build> {

@@ -86,7 +86,7 @@ const GROUPS = {
   /** Rounds of Validate. With three voters, rule k takes the place of most of them. */
   validate: ["4 voters", "5 voters"],
   hedge: ["recovery", "fetch"],
-  build: ["without 24a"],
+  build: [],
   snapshot: [
     "page",
     "partial page",

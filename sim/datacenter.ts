@@ -186,7 +186,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     },
   });
   const ports: Ports = {
-    limits: withDefaultsOf(build, limitsOf(world, name)),
+    limits: limits,
     formats,
     store: world.changesAgeMaxMs === null ? store : withExpiryCheck(world, datacenter, store),
     peers: deps.peers(() => process),
@@ -228,17 +228,6 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
   world.trace.mix("open", datacenter.number, datacenter.opened);
   world.trace.line([], () => `process ${name} starts`);
   return process;
-}
-
-/**
- * In some runs, some processes stand in for a build without PROPOSAL 24a, 51c and the stall check.
- * A restart may change the build.
- */
-function limitsOf(world: World, name: string): Limits {
-  if (!world.rng.fork(`build of ${name}`).chance(world.olderShare)) return world.limits;
-  world.coverage.count("build", "without 24a");
-  // Inherited rather than copied, because the world's limits change during a run.
-  return Object.create(world.limits, { voterCommits: { value: 0 }, stalledAfterMs: { value: 0 } });
 }
 
 /** Adds the limits that only an earlier build has. */

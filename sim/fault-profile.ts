@@ -38,8 +38,8 @@ export type FaultProfile = {
    */
   readonly preAcceptLoss: number;
   /**
-   * A snapshot ends without its source's digest, as from an older build. Only the check at the end
-   * of the epoch can then find a loss.
+   * A snapshot ends without its source's digest. Only the check at the end of the epoch can then
+   * find a loss.
    */
   readonly omitsDigest: boolean;
 };

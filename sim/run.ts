@@ -130,7 +130,6 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const { schedule, rng, trace } = world;
   const replicas = options.replicas ?? rng.pick([3, 3, 4, 5, 5, 7]);
   const plan = drawPlan(rng, { ...options, replicas });
-  world.olderShare = rng.fork("builds").pick([0, 0, 0, 0.4]);
   // Less than a day passes in a run, so the age is below the setting's minimum.
   if (plan.faults.hours > 0)
     world.changesAgeMaxMs = rng.fork("age").pick([null, BUCKET_MS, 3 * BUCKET_MS]);

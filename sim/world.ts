@@ -28,8 +28,6 @@ export type World = {
   /** Shared by all processes, so a change takes effect in all of them at once. */
   readonly limits: MutableLimits;
   readonly formats: { newest: number };
-  /** The probability that a new process stands in for an older build (sim/datacenter.ts). */
-  olderShare: number;
   /** The interval of the background comparison in new servers. At 0 it is off. */
   verifyIntervalMs: number;
   /** The maximum age of changes in new processes. */
@@ -66,7 +64,6 @@ export function createWorld(
     coverage: createCoverage(),
     limits: createLimits(limits),
     formats: { ...defaultFormats },
-    olderShare: 0,
     hasDefectiveSnapshot: false,
     verifyIntervalMs,
     changesAgeMaxMs: null,

@@ -108,14 +108,7 @@ function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] 
     ),
     ...has(({ stalls }) => stalls.some(({ kind }) => kind === "execution"), "stalled execution"),
     ...has(isFrozen, "a frozen epoch"),
-    ...has(
-      ({ store, warnings = [] }) => store === "Redis" && warnings.length > 0,
-      "an incomplete Redis ACL",
-    ),
-    ...has(
-      ({ store, warnings = [] }) => store === "PostgreSQL" && warnings.length > 0,
-      "a PostgreSQL warning",
-    ),
+    ...has(({ warnings = [] }) => warnings.length > 0, "a warning about the store"),
     ...has(({ settingsProblems = [] }) => settingsProblems.length > 0, "invalid settings"),
   ];
 }

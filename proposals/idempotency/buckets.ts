@@ -3,13 +3,13 @@
  * spec/KEYS.md, "Closing".
  */
 
-import { BUCKET_MS, BUCKETS_PER_HOUR } from "../../protocol/conflict.ts";
+import { BUCKETS_PER_HOUR } from "../../protocol/conflict.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command } from "../../protocol/types.ts";
 import type { Propose } from "../api.ts";
 import { type Context, currentLink } from "../core/context.ts";
 import { permits } from "../core/status.ts";
-import { agreedTime, voterClocks } from "./clocks.ts";
+import { agreedTime } from "./clocks.ts";
 import { type ClosedHours, closableHour } from "./closed-hours.ts";
 
 type Dependencies = { readonly propose: Propose; readonly closedHours: ClosedHours };
@@ -50,14 +50,7 @@ export async function closeOldBuckets(
  */
 function isOver(ctx: Context, hour: number, place: number): boolean {
   const nowMs = agreedTime(ctx);
-  if (nowMs === null) return false;
-  // An older build timestamps by its own clock alone, even if that is hours behind. So wait for the
-  // slowest clock, but at most a day.
-  const slowestMs = Math.min(nowMs, ...voterClocks(ctx).map(({ wallMs }) => wallMs));
-  const dayAgoMs = nowMs - fixedLimits.idempotencyHours * BUCKET_MS;
-  return (
-    hour <= closableHour(Math.max(slowestMs, dayAgoMs + ctx.limits.hourRestMs), ctx.limits) - place
-  );
+  return nowMs !== null && hour <= closableHour(nowMs, ctx.limits) - place;
 }
 
 /**

@@ -15,7 +15,7 @@ import { refusalError } from "../core/status.ts";
 type ShownTime = { readonly id: ReplicaId; readonly wallMs: number };
 
 /** The wall clocks of this replica and of the voters that responded within limits.quorumLostMs. */
-export function voterClocks(ctx: Context): readonly ShownTime[] {
+function voterClocks(ctx: Context): readonly ShownTime[] {
   const self = ctx.identity.replica?.self;
   const sinceMs = ctx.clock.monotonicMs() - ctx.limits.quorumLostMs;
   return (currentLink(ctx)?.voters ?? []).flatMap((id) => {

@@ -321,7 +321,6 @@ async function problemOf(
   const lacking = snapshotDiffers({ digest: digestText(digest), records }, summary);
   count(lacking === null ? "same" : "differs");
   if (lacking === null) return null;
-  // Workers up to 0.3.0 match this message by "copied again".
   const problem = `the snapshot from datacenter ${source} differs from its source: ${lacking}. It is discarded, and all data is copied again. If this recurs, check the ${ctx.store.database} and the disk of both datacenters`;
   about(ctx.log, { peer: source }).error({}, problem);
   return problem;

@@ -13,14 +13,8 @@ const NAMES_MAX = 100;
 /**
  * Calls `read` once for all calls of the same tick, with duplicate names removed. Every name is
  * read after it was requested.
- *
- * @param isOfOneName whether a single name can cause this error. Each call is then retried alone,
- *   so that only its own names can fail it
  */
-export function readTogether(
-  read: Read,
-  isOfOneName: (error: unknown) => boolean = () => false,
-): Read {
+export function readTogether(read: Read): Read {
   let places = new Map<string, number>();
   let found: Promise<(Uint8Array | null)[]> | null = null;
   return async (names) => {
@@ -38,12 +32,7 @@ export function readTogether(
       places.set(name, place);
       return place;
     });
-    try {
-      const all = await found;
-      return mine.map((place) => all[place] ?? null);
-    } catch (error) {
-      if (!isOfOneName(error)) throw error;
-      return read(names);
-    }
+    const all = await found;
+    return mine.map((place) => all[place] ?? null);
   };
 }

@@ -34,10 +34,12 @@ export type SafetyCheck = {
   recordAdvisories(found: readonly Advisory[]): void;
   onAdvisoriesFailed(error: unknown): void;
   /**
-   * The checks whose last run failed although the store is reachable, each with its cause. The
-   * previous result stays in effect.
+   * The store's warnings, and the checks whose last run failed although the store is reachable,
+   * each with its cause.
    */
-  failures(): string[];
+  warnings(): string[];
+  /** Logs each warning when it appears. */
+  recordWarnings(found: readonly string[]): void;
   /** Runs a check, and records whether it could run. @throws as `check` */
   run<T>(
     subject: Subject,
@@ -54,6 +56,7 @@ export function createSafetyCheck(
   let whyUnsafe: string | null = null;
   let full: string | null = null;
   let advisories: readonly Advisory[] = [];
+  let warnings: readonly string[] = [];
   const failures = new Map<Subject, string>();
   return {
     onAdvisoriesFailed: logAndReturn(
@@ -85,7 +88,13 @@ export function createSafetyCheck(
         if (!advisories.some((known) => known.code === code)) log.warn({ code }, message);
       advisories = found;
     },
-    failures: () => [...failures.values()],
+    warnings: () => [...warnings, ...failures.values()],
+    recordWarnings(found) {
+      for (const text of found) if (!warnings.includes(text)) log.warn({}, text);
+      if (found.length === 0 && warnings.length > 0)
+        log.info({}, `the warnings about ${database} no longer apply`);
+      warnings = found;
+    },
     async run(subject, store, check) {
       try {
         const result = await check();
@@ -124,6 +133,10 @@ export async function keepChecking(
     await safetyCheck
       .run("capacity", store, store.checkCapacity)
       .then(safetyCheck.recordCapacity, () => undefined);
+    if (store.checkWarnings !== undefined)
+      await safetyCheck
+        .run("configuration", store, store.checkWarnings)
+        .then(safetyCheck.recordWarnings, () => undefined);
     await store
       .checkAdvisories?.()
       .then(safetyCheck.recordAdvisories, safetyCheck.onAdvisoriesFailed);

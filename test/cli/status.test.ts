@@ -229,9 +229,9 @@ const cases: readonly (readonly [readonly Datacenter[], number, string])[] = [
     "dc-3 (not a voter) is down; writes survive 1 failure",
   ],
   [
-    [up, { warnings: ["lacks ~l:*: add it"] }, up],
+    [up, { warnings: ["cannot check"] }, up],
     3,
-    "dc-2 has an incomplete Redis ACL; writes survive 1 failure",
+    "dc-2 has a warning about the store; writes survive 1 failure",
   ],
   [
     [up, noWorker, noWorker],
@@ -412,7 +412,7 @@ test("doctor says how to check a PostgreSQL whose server is not ready", async (t
   assert.doesNotMatch(stdout, /Redis/);
 });
 
-test("status shows a missing ACL rule, a stalled execution and the change in progress", async (t) => {
+test("status shows a warning about a store, a stalled execution and the change in progress", async (t) => {
   const stalled = {
     own: { unexecuted: { instance: "1.7", sinceMs: 12_000, cause: "Redis refuses" } },
   };
@@ -423,17 +423,17 @@ test("status shows a missing ACL rule, a stalled execution and the change in pro
   };
   const run = await serve(
     t,
-    [stalled, { warnings: ["The Redis user epoxy lacks ~l:*: run 'ACL SETUSER'"] }, up, learner],
+    [stalled, { warnings: ["This process cannot check the durability of its store"] }, up, learner],
     {
       reconfiguration,
     },
   );
   assert.deepEqual((await run("status")).stderr.trimEnd().split("\n"), [
     "dc-1: log entry 1.7 is committed, but has not executed for 12 s: Redis refuses",
-    "dc-2: The Redis user epoxy lacks ~l:*: run 'ACL SETUSER'",
+    "dc-2: This process cannot check the durability of its store",
     "cluster: c, epoch: 4, coordinator: dc-1",
     "adding dc-4: copying data, 9 log entries behind",
-    "dc-1 has stalled execution, dc-2 has an incomplete Redis ACL; writes survive 1 failure",
+    "dc-1 has stalled execution, dc-2 has a warning about the store; writes survive 1 failure",
   ]);
 });
 
@@ -564,8 +564,6 @@ const withBound = (boundMiB: number): Datacenter =>
   using(100, { replication: { lagging: [], log: { boundBytes: boundMiB * MiB } } });
 const many = { count: 100_000, bytes: 15e6 };
 for (const [what, datacenters, cluster, warnings] of [
-  ["an unbounded log", [up, up], { format: 8 }, ["log"]],
-  ["the log of a server that predates formats", [up, up], { format: undefined }, ["log"]],
   ["the log of a single datacenter", [up], { format: 8 }, []],
   ["many tombstones", [up], { deletedKeys: many }, ["purging"]],
   [
@@ -648,7 +646,6 @@ for (const [what, datacenters, ofAll, ofVoters, cluster = {}] of [
   ["a learner's stale record", [advising("recordsDiffer", 2), learner], [0, 1], [0, 0]],
   ["a voter's stale record", [advising("recordsDiffer", 2, 3), up, learner], [0, 1], [0, 1]],
   ["an advisory that names nobody", [olderAdvisory, learner], [0, 1], [0, 1]],
-  ["an unbounded log for a learner", [up, deadLearner], [3, 1], [0, 1], { format: 8 }],
   ["a dead voter", [up, up, down, learner], [3, 1], [3, 1]],
   [
     "a dead voter that is leaving",

@@ -210,17 +210,6 @@ test("a search ends at its limit or version, and does not read the older changes
   assert.ok(pages.length >= 3 && pages.flat().length < 50);
 });
 
-test("a cluster of format 6 takes times from idempotency keys, and rolls back", async (t) => {
-  const { client, write, brief } = await serve(t, undefined, { newestFormat: 6 });
-  await write("k", "a", null);
-  await client.rollback("k", 1);
-  const { versions, reachMs } = await client.history("k");
-  assert.deepEqual(
-    [await brief("k"), versions[0].atMs > 0, reachMs],
-    ["3=a 2=null 1=a", true, null],
-  );
-});
-
 test("bad input is refused", async (t) => {
   const { client, servers } = await serve(t);
   for (const query of [

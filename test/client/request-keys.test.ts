@@ -7,9 +7,7 @@ import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/client.t
 import type { ProposeInput } from "../../proposals/api.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fakeApp, fakeReplica } from "../server/fake-replica.ts";
-import { steadyClient, virtualClient } from "../support/clients.ts";
-import { until } from "../support/virtual-cluster.ts";
-import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { steadyClient } from "../support/clients.ts";
 
 const HOUR_MS = 3_600_000;
 const expired = () => new EpoxyError("idempotencyKeyExpired", "over");
@@ -98,32 +96,4 @@ test("after an attempt with an unknown outcome there is no new key", async (t) =
   await assert.rejects(client.put("k", "1"), OutcomeUnknown);
   assert.equal(new Set(keys).size, 1);
   assert.equal(keys.length, 2);
-});
-
-test("a cluster upgrades to the format that sends the time while calls are in flight: none fails, and each executes once", async (t) => {
-  const { cluster, urlOf } = await virtualDatacenters(t, {}, undefined, { newestFormat: 2 });
-  cluster.formats.newest = 3;
-  // A slow network keeps calls in flight all the time, with few of them.
-  cluster.intercept(() => 50);
-  const state = { isOver: false, done: 0 };
-  const clients = [0, 1, 2, 0, 1, 2].map(async (first) => {
-    const endpoints = [0, 1, 2].map((i) => urlOf(((first + i) % 3) + 1));
-    const client = virtualClient(t, { endpoints });
-    for (; !state.isOver; state.done++) await client.add("n", 1);
-  });
-  const idempotencyRecords = () =>
-    cluster.process(1).store.stateNames({ prefix: "i", after: null, limit: 100_000 });
-  const namesHour = (name: string) => /^i\d{6}\t/.test(name);
-  await until("some are done", () => state.done > 50);
-  assert.ok(!(await idempotencyRecords()).some(namesHour));
-  await cluster.replica(2).upgradeFormat({ timeoutMs: 20_000, check: async () => {} });
-  await until("all name their hour", async () => {
-    const before = new Set(await idempotencyRecords());
-    const done = state.done;
-    await until("more are done", () => state.done > done + 20);
-    return (await idempotencyRecords()).filter((name) => !before.has(name)).every(namesHour);
-  });
-  state.isOver = true;
-  await Promise.all(clients);
-  assert.equal(await cluster.read(1, "n"), `${state.done}`);
 });

@@ -219,25 +219,16 @@ test("a cursor is refused by another datacenter, whose positions differ", async 
   assert.match(another.json().error.message, /not from this datacenter/);
 });
 
-test("a cluster of format 6 records nothing that its builds could not read, and says what to do", async (t) => {
-  const { cluster, servers, find, drop } = await serve(t, { newestFormat: 6 });
-  cluster.formats.newest = 7;
+test("a delete whose stored change has no deleted value is listed as unknown", async (t) => {
+  const { cluster, client, find, drop } = await serve(t);
   await drop("before", "v");
-  const { changes } = await cluster
-    .process(2)
-    .store.changes(`0-${Number((await cluster.process(2).store.lastChange()).slice(2)) - 2}`, 2);
-  assert.deepEqual(
-    changes.map(({ change }) => change.details),
-    [undefined, undefined],
-  );
-  assert.match(
-    (await servers[0].app.inject("/v1/deletions")).json().error.message,
-    /run epoxy members upgrade/,
-  );
-  await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {} });
-  await until("all are upgraded", () =>
-    [1, 2].every((at) => cluster.replica(at).report().format === 7),
-  );
+  await client.get("before");
+  const { store } = cluster.process(1);
+  const { change } = (await store.changes("", 1_000)).changes.at(-1);
+  const { details, previous: _, ...asInFormat6 } = change;
+  assert.notEqual(details, undefined);
+  trim(cluster);
+  await store.transact((tx) => tx.append(asInFormat6));
   await drop("after", "v");
   assert.deepEqual(brief(await find("")), [
     ["after", "v", null],

@@ -68,23 +68,6 @@ test("steps 29a and 30: unused short leases take at most half of their limit, an
   assert.equal(await count(), 10);
 });
 
-test("step 29: nothing is released in format 7, and the upgrade releases what has piled up", async (t) => {
-  const limits = { longLeasesMax: 3, unusedLeaseMs: 2_000, leaseRescanMs: 1_000 };
-  const { cluster, client, count, putFor } = await start(t, { newestFormat: 7, limits });
-  cluster.formats.newest = 8;
-  const lease = await putFor("k", DAY_MS);
-  for (const _ of [2, 3]) await putFor("k", DAY_MS);
-  assert.equal(await client.revokeLease(lease, { ifUnused: true }), false);
-  await sleep(6_000);
-  await assert.rejects(putFor("k", DAY_MS), {
-    code: "overloaded",
-    message: /epoxy members upgrade/,
-  });
-  await cluster.replica(1).upgradeFormat({ timeoutMs: 15_000, check: async () => {} });
-  await sleep(6_000);
-  assert.deepEqual([await count(), (await client.get("k")).value], [1, "v"]);
-});
-
 test("step 14: a learner gets the attachments that a lease counts during its snapshot transfer", async (t) => {
   const { cluster, client, putFor } = await start(t, {
     datacenters: 4,

@@ -11,6 +11,7 @@ import { keys } from "./keys.ts";
 import { knownPitfalls } from "./known-pitfalls.ts";
 import { learners } from "./learners.ts";
 import { leases } from "./leases.ts";
+import { lift } from "./lift.ts";
 import { lists } from "./lists.ts";
 import { loadShedding } from "./load-shedding.ts";
 import { locks } from "./locks.ts";
@@ -32,6 +33,7 @@ export const mutants: readonly Mutant[] = [
   ...protocolRules,
   ...finishedWrites,
   ...voterCommits,
+  ...lift,
   ...predecessors,
   ...progress,
   ...hedging,

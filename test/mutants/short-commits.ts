@@ -12,13 +12,6 @@ export const shortCommits: readonly Mutant[] = [
     "proposals/short-commit: does not commit another payload",
   ),
   mutant(
-    "a short Commit is sent in an older format",
-    FILE,
-    "< FIRST_FORMAT.shortCommit",
-    "< 1",
-    "proposals/short-commit: before the upgrade from format 5",
-  ),
-  mutant(
     "a short Commit is sent to a learner",
     FILE,
     "isVoter && hasEntered",

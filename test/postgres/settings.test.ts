@@ -121,7 +121,7 @@ test("an unlogged table refuses commits from the next check on, until it is logg
 test("a long-held snapshot is reported with its holder, and does not stop commits", async (t) => {
   const { url } = newReplica(server.url);
   const store = await openStore(t, url);
-  const warnings = async () => (await store.checkWarnings()).map(({ text }) => text);
+  const warnings = () => store.checkWarnings();
   const holder = await connectTo(server.adminUrl);
   t.after(() => holder.end());
   await holder.query("BEGIN ISOLATION LEVEL REPEATABLE READ");

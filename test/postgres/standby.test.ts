@@ -199,7 +199,7 @@ test("processes with different failover settings are reported", async (t) => {
   const { url, writer } = await setUp(t);
   assert.deepEqual(await writer.checkWarnings(), []);
   await openStore(t, withParameters(url, { failover: "storage" }));
-  const warnings = (await writer.checkWarnings()).map(({ text }) => text);
+  const warnings = await writer.checkWarnings();
   assertOnly(
     warnings,
     /failover storage from the process that started last, but it is synchronous here: give every .* the same setting/,

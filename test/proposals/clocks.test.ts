@@ -228,7 +228,7 @@ describe("hours are closed", () => {
     }
   });
 
-  test("not before they are over by the clock of a voter that may take timestamps from it alone, as older builds do", async (t) => {
+  test("by the common time, also beside a voter whose clock is hours behind", async (t) => {
     const { cluster, pass } = await withWrongClock(
       t,
       { datacenter: 2, hours: -5 },
@@ -236,9 +236,9 @@ describe("hours are closed", () => {
     );
     await pass(10);
     const hour = timestampHour(virtualClock.wallMs()) + 10;
-    await until("what may be closed is", () => newestClosed(cluster) >= hour - 7);
+    await until("they are closed", () => newestClosed(cluster) >= hour - 2);
     await virtualClock.sleep(300);
-    assert.ok(newestClosed(cluster) <= timestampHour(virtualClock.wallMs()) + 10 - 7);
+    assert.ok(newestClosed(cluster) <= timestampHour(virtualClock.wallMs()) + 10 - 2);
   });
 
   test("one at a time and at most one per hour, after a clock that was ten days ahead is corrected", async (t) => {

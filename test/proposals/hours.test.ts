@@ -80,15 +80,13 @@ test("rejects an idempotency key whose hour is too far in the past or the future
   assert.equal(await cluster.read(1, "n"), "2");
 });
 
-test("no client is sent the time before every server supports keys that name their hour", async (t) => {
-  const cluster = await formed(t, { newestFormat: 2 });
-  cluster.formats.newest = 3;
-  const times = () => [1, 2, 3].map((datacenter) => cluster.replica(datacenter).time());
+test("every server sends clients the time", async (t) => {
+  const cluster = await formed(t);
   // A process looks up the closed hours when it needs a timestamp for a request.
   for (const datacenter of [1, 2, 3]) await send(cluster, datacenter, "key");
-  assert.deepEqual(times(), [null, null, null]);
-  await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {} });
   await until("all send it", () =>
-    times().every((ms) => Math.abs((ms ?? 0) - virtualClock.wallMs()) < 60_000),
+    [1, 2, 3].every(
+      (at) => Math.abs((cluster.replica(at).time() ?? 0) - virtualClock.wallMs()) < 60_000,
+    ),
   );
 });

@@ -116,31 +116,6 @@ test("H11: a page that was read before a lease ended does not bring it back to a
   assert.equal(await cluster.process(2).store.digest(), await cluster.process(1).store.digest());
 });
 
-test("in a cluster of format 1 leases are refused, and all else goes on", async (t) => {
-  const cluster = await formed(t, { datacenters: 1, newestFormat: 1 });
-  const replica = cluster.replica(1);
-  const lease = "1".repeat(32) as LeaseId;
-  const attach = {
-    kind: "attach",
-    key: "k" as Key,
-    lease,
-    expect: null,
-    value: bytes("v"),
-  } as const;
-  const refused = { code: "notReady", message: /epoxy members upgrade/ };
-  await assert.rejects(
-    replica.grantLease({ ttlMs: 5_000, idempotencyKey: null, timeoutMs }),
-    refused,
-  );
-  await assert.rejects(replica.renewLease({ lease, timeoutMs }), refused);
-  await assert.rejects(cluster.propose(1, attach), refused);
-  await assert.rejects(
-    cluster.propose(1, { kind: "txn", checks: [], commands: [attach] }),
-    refused,
-  );
-  assert.equal(await cluster.read(1, "k"), null);
-});
-
 test("a lease has a bounded TTL and a limited number of keys", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   cluster.limits.leaseKeysMax = 3;

@@ -32,14 +32,3 @@ test("of thirty concurrent adds, as many succeed as the limit allows, each with 
     Array(20).fill("10"),
   );
 });
-
-test("a cluster of an older format refuses adds with limits, also inside a txn", async (t) => {
-  const cluster = await formed(t, { newestFormat: 2 });
-  for (const command of [take, { kind: "txn", checks: [], commands: [take] } as Command])
-    await assert.rejects(cluster.propose(1, command), {
-      name: "EpoxyError",
-      code: "notReady",
-      message: /^limits of an add.* need format 3 of the cluster, which has format 2/,
-    });
-  assert.equal((await cluster.replica(1).read("n" as Key, "linearizable", 5_000)).version, 0);
-});

@@ -197,18 +197,6 @@ test("step 25: long leases and the others each have their own limit", async (t) 
   assert.deepEqual([replica.report().leases, replica.report().longLeases], [4, 5]);
 });
 
-test("step 25: a cluster of format 6 refuses a long lease until it is upgraded", async (t) => {
-  const cluster = await start(t, { newestFormat: 6 });
-  cluster.formats.newest = 7;
-  await grant(cluster.replica(1), 10_000);
-  await assert.rejects(grant(cluster.replica(1)), {
-    code: "notReady",
-    message: /need format 7.*epoxy members upgrade/,
-  });
-  await cluster.replica(1).upgradeFormat({ timeoutMs, check: async () => {} });
-  await grant(cluster.replica(1));
-});
-
 test("step 29: a release spares a lease whose key was attached at another datacenter", async (t) => {
   const cluster = await start(t, { datacenters: 3 });
   const lease = await grant(cluster.replica(1), TTL_MS, true);

@@ -1,19 +1,8 @@
-/**
- * What format 3 of the cluster began: changes with the states that they replaced, and conditions on
- * whether a key exists.
- */
+/** Changes with the states that they replaced. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, Key, PreviousState } from "../../protocol/types.ts";
-import { formed, kindOf, set, until } from "../support/virtual-cluster.ts";
-
-const check = async () => {};
-const ifExists = (value: string): Command => ({
-  kind: "checkAndSet",
-  key: "a" as Key,
-  expect: { kind: "listed", isListed: false, values: [null], versions: [] },
-  newValue: new TextEncoder().encode(value),
-});
+import { formed, set, until } from "../support/virtual-cluster.ts";
 
 test("a watcher's request for previous values overrides omitPreviousValues in every process of its datacenter", async (t) => {
   const cluster = await formed(t, { omitPreviousValues: true });
@@ -58,31 +47,4 @@ test("a watcher's request for previous values overrides omitPreviousValues in ev
     there.length > 0 && there.every(({ change }) => change.previous === undefined),
     "no watcher requested it there",
   );
-});
-
-test("a cluster of format 2 refuses ifExists conditions and requests for previous values until it is upgraded", async (t) => {
-  const cluster = await formed(t, { newestFormat: 2 });
-  cluster.formats.newest = 3;
-  await cluster.propose(1, set("a", "1"));
-  await cluster.read(1, "a");
-  const { changes } = await cluster.process(1).store.changes("", 1_000);
-  assert.ok(
-    changes.length > 0 && changes.every(({ change }) => change.previous === undefined),
-    "its builds could not read them",
-  );
-  const refusal = {
-    code: "notReady",
-    message: /need format 3 of the cluster, which has format 2: run epoxy members upgrade/,
-  };
-  await assert.rejects(cluster.propose(1, ifExists("2")), refusal);
-  await assert.rejects(
-    cluster.propose(1, { kind: "txn", checks: [], commands: [ifExists("2") as never] }),
-    refusal,
-  );
-  await assert.rejects(cluster.replica(1).keepPrevious(), refusal);
-  await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check });
-  await until("datacenter 2 is there", () => cluster.replica(2).report().format === 3);
-  assert.equal(kindOf((await cluster.propose(2, ifExists("2"))).outcome), "written");
-  assert.equal(await cluster.read(1, "a"), "2");
-  await cluster.replica(1).keepPrevious();
 });

@@ -218,17 +218,6 @@ test("a replica's store works as the documented Redis user, which may do nothing
   const digest = await store.digest();
   assert.notEqual(digest, 0n);
   assert.deepEqual(await store.summary(), { digest, records: 1, position: "0-1" });
-  // The ACL as it was documented before snapshots were compared and before records were read and
-  // written together. It still works.
-  await operator("ACL", "SETUSER", "epoxy", "-zcard", "-mset", "-exists");
-  assert.deepEqual(await store.summary(), { digest, records: null, position: "0-1" });
-  assert.equal(await store.moveNames(1), false, "names stay where they are");
-  await store.transact((tx) => {
-    tx.put({ kind: "value", id: "key", record: { ...record, version: record.version + 2 } });
-    tx.put({ kind: "value", id: "other", record });
-  });
-  const states = await store.read("value", ["key", "other"]);
-  assert.deepEqual([states[0]?.version, states[1]?.version], [record.version + 2, record.version]);
   await store.transact((tx) => tx.put({ kind: "value", id: "key", record: null }));
   // A check that is denied must not count as passed.
   await operator("ACL", "SETUSER", "epoxy", "-info");

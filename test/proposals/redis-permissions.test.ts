@@ -58,7 +58,7 @@ test("the shipped user stores every kind of record, Redis refuses nothing, and a
     await store.transact((tx) =>
       tx.put({ kind, id: idOf(kind), record: recordExamples[kind][0] } as Write),
     );
-  assert.deepEqual(await store.checkWarnings(), []);
+  assert.deepEqual(await store.checkDurability(), []);
   assert.deepEqual(await admin("ACL", "LOG"), []);
   await store.close();
   await redis.kill();
@@ -68,7 +68,7 @@ test("the shipped user stores every kind of record, Redis refuses nothing, and a
     assert.deepEqual(await reopened.read(kind, [idOf(kind)]), [recordExamples[kind][0]], kind);
 });
 
-test("each missing key prefix or command is named with a command that grants it", async (t) => {
+test("each missing key prefix or command makes the store unsafe, and is named with a command that grants it", async (t) => {
   const { store, admin } = await start(t);
   const keysWithout = (prefix: string) => [
     "resetkeys",
@@ -81,20 +81,19 @@ test("each missing key prefix or command is named with a command that grants it"
     })),
     { rules: [...keysWithout("l:"), "%R~l:*"], missing: "~l:*" },
     { rules: [...keysWithout("l:"), "%W~l:*"], missing: "~l:*" },
-    ...["set", "mset", "xadd", "zcard", "eval", "evalsha"].map((name) => ({
+    ...["set", "mset", "exists", "xadd", "zcard", "eval", "evalsha"].map((name) => ({
       rules: [`-${name}`],
       missing: `+${name}`,
     })),
   ];
   for (const { rules, missing } of cases) {
     await admin("ACL", "SETUSER", "epoxy", ...rules);
-    const [problem, ...more] = await store.checkWarnings();
+    const [problem, ...more] = await store.checkDurability();
     assert.deepEqual(more, []);
-    const fix = /run '([^']*)'/.exec(problem?.text ?? "")?.[1] ?? "";
+    const fix = /run '([^']*)'/.exec(problem ?? "")?.[1] ?? "";
     assert.equal(fix, `ACL SETUSER epoxy ${missing}`);
-    assert.equal(problem?.blocksLeases, missing === "~l:*");
     await admin(...fix.split(" "));
-    assert.deepEqual(await store.checkWarnings(), []);
+    assert.deepEqual(await store.checkDurability(), []);
   }
 });
 
@@ -116,19 +115,21 @@ test("a user that may only read the sets or the outcomes writes no part of a tra
   }
 });
 
-test("a default user without the lease prefix blocks leases but not voting, also where ACL DRYRUN is not allowed", async (t) => {
+test("a default user without the lease prefix makes the store unsafe", async (t) => {
   const { store, admin } = await start(t);
   await admin("ACL", "SETUSER", "default", "resetkeys", "~[^l]:*");
-  for (const rule of ["+acl|dryrun", "-acl|dryrun"]) {
-    await admin("ACL", "SETUSER", "epoxy", rule);
-    assert.deepEqual(await store.checkDurability(), []);
-    const [problem] = await store.checkWarnings();
-    assert.match(
-      problem?.text ?? "",
-      /^The default Redis user may not write l:\* keys.*'ACL SETUSER default ~\* &\* \+@all'/,
-    );
-    assert.equal(problem?.blocksLeases, true);
-  }
+  assert.match(
+    (await store.checkDurability()).join(),
+    /^The default user may not run MSET .*'ACL SETUSER default ~\* &\* \+@all'/,
+  );
+});
+
+test("the ACL that 0.7.0 shipped lacks nothing", async (t) => {
+  const { store, admin } = await start(t);
+  const rules =
+    "resetkeys ~x:* ~v:* ~s:* ~m:* ~i:* ~p:* ~r:* ~b:* ~l:* resetchannels -@all +get +mget +getrange +exists +set +mset +del +incr +expire +hget +hset +zadd +zcard +zrem +zrangebylex +zremrangebylex +xadd +xrange +xrevrange +evalsha +eval +script|load +info +config|get +auth +hello +ping +select +client|setname +acl|dryrun +quit";
+  await admin("ACL", "SETUSER", "epoxy", ...rules.split(" "));
+  assert.deepEqual(await store.checkDurability(), []);
 });
 
 test("the shipped configuration keeps sets of the longest names in the compact encoding", async (t) => {

@@ -65,15 +65,6 @@ describe("51b: the sender", () => {
     assert.deepEqual(kindsTo(await commitsOf(await settled(t), "small"), 2), ["commit"]);
   });
 
-  test("sends no short Commit before the upgrade from format 5", async (t) => {
-    const cluster = await settled(t, { newestFormat: 5 });
-    cluster.formats.newest = 6;
-    assert.deepEqual(kindsTo(await commitsOf(cluster, LARGE), 2), ["commit"]);
-    await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {} });
-    await virtualClock.sleep(2_000);
-    assert.deepEqual(kindsTo(await commitsOf(cluster, LARGE), 2), ["shortCommit"]);
-  });
-
   test("sends the whole Commit to a voter that has not entered the epoch", async (t) => {
     const cluster = await settled(t, { newestFormat: 5 });
     const withoutLinks: Intercept = ({ from, to, request }) =>
@@ -121,12 +112,12 @@ describe("51b: the sender", () => {
     assert.deepEqual(kindsTo(sent, 3), ["shortCommit", "commit"]);
   });
 
-  test("sends a batch in little more than half the bytes of format 5", async (t) => {
+  test("sends a batch in little more than half the bytes of whole Commits", async (t) => {
     const commands = Array.from({ length: 500 }, (_, i) =>
       set(`${i}`.padStart(16, "k"), "v".repeat(64)),
     );
-    const bytesIn = async (newestFormat: number) => {
-      const cluster = await settled(t, { newestFormat });
+    const bytesIn = async (limits: object) => {
+      const cluster = await settled(t, { limits });
       const header = cluster.replica(1).header(2 as ReplicaId);
       let sum = 0;
       cluster.intercept(({ request }) => {
@@ -137,7 +128,7 @@ describe("51b: the sender", () => {
       await virtualClock.sleep(100);
       return sum;
     };
-    const ratio = (await bytesIn(6)) / (await bytesIn(5));
+    const ratio = (await bytesIn({})) / (await bytesIn({ shortCommitBytesMin: 2 ** 30 }));
     assert.ok(ratio < 0.52, `${ratio}`);
   });
 });

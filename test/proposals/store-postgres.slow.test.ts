@@ -112,7 +112,7 @@ describe("postgres store: tables", () => {
     await open();
     assert.equal(await stored(), null);
     assert.match(
-      (await first.checkWarnings()).map(({ text }) => text).join(),
+      (await first.checkWarnings()).join(),
       /has failover unset .* but it is storage here/,
     );
   });

@@ -235,28 +235,6 @@ test("invalid input is refused with its position", async (t) => {
   assert.equal((await asReader(1, "GET /v1/leases")).status, 200);
 });
 
-test("a cluster of format 1 refuses lease requests, explains the upgrade, and serves other requests", async (t) => {
-  const { places } = await servedCluster(t, { tokens }, { newestFormat: 1 });
-  const send = sender(places);
-  const set = { json: { commands: [{ kind: "set", key: "a", value: "1", lease: unknown }] } };
-  const refused: [string, RequestInput][] = [
-    ["POST /v1/leases", { json: { ttlMs: 5_000 } }],
-    [`POST /v1/leases/${unknown}/renew`, {}],
-    [`DELETE /v1/leases/${unknown}`, {}],
-    [`GET /v1/leases/${unknown}`, {}],
-    ["GET /v1/leases", {}],
-    ["PUT /v1/kv/a", { body: "1", headers: { "epoxy-lease": unknown } }],
-    ["POST /v1/proposals", set],
-  ];
-  for (const [request, input] of refused) {
-    const { status, json } = await send(1, request, input);
-    assert.deepEqual([status, json.error.code], [503, "notReady"], request);
-    assert.match(json.error.message, /epoxy members upgrade/);
-  }
-  assert.equal((await send(1, "PUT /v1/kv/a", { body: "1" })).status, 200);
-  assert.deepEqual((await send(2, "GET /v1/kv/a")).json, { key: "a", value: "1", version: 1 });
-});
-
 test("the console gets the first leases with the first keys of each, and the lease of a key", async (t) => {
   const { places } = await servedCluster(t, { tokens });
   const send = sender(places);

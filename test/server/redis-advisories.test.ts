@@ -38,10 +38,7 @@ async function start(t: TestContext, args: readonly string[] = []) {
       advisories.map(({ code }) => code),
       codes,
     );
-    assert.deepEqual(
-      [await store.checkDurability(), await store.checkWarnings(), await operator("ACL", "LOG")],
-      [[], [], []],
-    );
+    assert.deepEqual([await store.checkDurability(), await operator("ACL", "LOG")], [[], []]);
     const findings = await doctor(url);
     assert.ok(findings.every(({ ok }) => ok));
     assert.deepEqual(

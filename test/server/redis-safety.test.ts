@@ -91,9 +91,9 @@ test("a check that cannot run is a warning while Redis is reachable, and the oth
   const safetyCheck = createSafetyCheck(log as never, "Redis", () => undefined);
   wire.refuses = true;
   void keepChecking(safetyCheck, store, stop.signal, EVERY_MS);
-  await until("it warns", () => safetyCheck.failures().length > 0);
+  await until("it warns", () => safetyCheck.warnings().length > 0);
   assert.match(
-    safetyCheck.failures().join(),
+    safetyCheck.warnings().join(),
     /^This process cannot check the durability of its store: Redis /,
   );
   await operator.config("SET", "maxmemory", "1");
@@ -104,6 +104,6 @@ test("a check that cannot run is a warning while Redis is reachable, and the oth
   wire.cut();
   await until(
     "only the outage is reported",
-    () => !store.reachable() && safetyCheck.failures().length === 0,
+    () => !store.reachable() && safetyCheck.warnings().length === 0,
   );
 });

@@ -10,10 +10,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { brotliDecompressSync } from "node:zlib";
+import { BASE_FORMAT, formatOf } from "../../protocol/format.ts";
 import type { Footprint, ReplicaId } from "../../protocol/types.ts";
 import { restore } from "../../server/backup/restore.ts";
 import { runCli } from "../cli/api-stub.ts";
-import type { MemoryCluster } from "../support/virtual-cluster.ts";
 import { until } from "../support/wait.ts";
 import {
   type Database,
@@ -58,7 +58,7 @@ export function testBuild(name: string, startDatabase: () => Promise<Database>):
   /** Idempotency keys expire after a day. */
   const wallMs = () => Math.round(takenMs + performance.now() - startMs);
 
-  test(`${name}: datacenters restart from its stored data`, async (t) => {
+  test(`${name}: datacenters restart from its stored data, and lift its format`, async (t) => {
     const { cluster, datacenters } = await openDatacenters(
       t,
       parts.map((dump) => (database) => database.load(dump)),
@@ -71,11 +71,14 @@ export function testBuild(name: string, startDatabase: () => Promise<Database>):
       SimDatacenter,
       SimDatacenter,
     ];
+    const [{ links }] = await one.store.read("chain", [""]);
+    const format = formatOf(links[0]);
     for (const datacenter of [1, 2, 3])
-      await until(
-        `${datacenter} serves`,
-        () => cluster.replica(datacenter).report().problems.length === 0,
-      );
+      await until(`${datacenter} serves in the base format`, () => {
+        const report = cluster.replica(datacenter).report();
+        return report.problems.length === 0 && report.format === BASE_FORMAT;
+      });
+    assert.equal(cluster.replica(1).report().purgesTombstones, stored.floor !== undefined);
     const [index] = await one.store.read("index", ["kcontested" as Footprint]);
     assert.ok(index?.older !== undefined, "an index with pages, which is format 2 of the records");
     const { keys, ...seen } = await look(one, stored.after);
@@ -84,9 +87,8 @@ export function testBuild(name: string, startDatabase: () => Promise<Database>):
     assert.deepEqual(asThen(now, stored.seen), stored.seen);
     assert.deepEqual(await two.client.add("once", 1, { idempotencyKey: ONCE }), stored.once);
 
-    if (cluster.replica(1).report().format >= 7) await hasDeletedValuesAndCounts(one);
-    if (cluster.replica(1).report().format >= 9)
-      assert.equal((await two.store.read("resync", [""]))[0].transfer, null);
+    if (format >= 7) await hasDeletedValuesAndCounts(one);
+    if (format >= 9) assert.equal((await two.store.read("resync", [""]))[0].transfer, null);
     if (name === "ed0627d") assert.notEqual((await one.store.read("backup", [""]))[0], null);
     await writePurged(two, stored);
     if (tokenBase !== undefined) assert.equal(await tokenBaseAt(two), tokenBase);
@@ -113,8 +115,7 @@ export function testBuild(name: string, startDatabase: () => Promise<Database>):
     const verified = await runCli(["verify", "--api", one.url]);
     assert.match(verified.stdout, /records checked in dc-1, dc-2, dc-3, dc-4: no differences/);
     assert.equal(verified.code, 0, verified.stderr);
-    const { format } = cluster.replica(1).report();
-    if (one.store.database === "Redis") await movesNames(cluster, one);
+    if (one.store.database === "Redis") await movesNames(one);
     await listsLiveKeys(one);
     if (format >= 7) await releasesLease(one, format >= 8 ? 1 : undefined);
   });
@@ -181,10 +182,9 @@ async function writePurged(
 }
 
 /** In the newest format names of records are elsewhere. */
-async function movesNames(cluster: MemoryCluster, one: SimDatacenter): Promise<void> {
+async function movesNames(one: SimDatacenter): Promise<void> {
   const keys = await keysOf(one);
   const names = await one.store.stateNames({ prefix: "", after: null, limit: 100_000 });
-  await cluster.replica(1).upgradeFormat({ timeoutMs: 15_000, check: async () => {} });
   let moved = 0;
   while (await one.store.moveNames(1)) moved++;
   assert.ok(moved > 0);

@@ -12,10 +12,8 @@ import { repository } from "../support/doc-blocks.ts";
 
 const MUST_CHANGE = [
   "proposals/idempotency/fingerprint.ts",
-  "proposals/write/format-gate.ts",
   "proposals/write/space-priority.ts",
   "protocol/conflict.ts",
-  "protocol/format.ts",
   "protocol/state-machine.ts",
   "protocol/value.ts",
   "protocol/wire/v1-values.ts",

@@ -58,15 +58,11 @@ local function callMany(command, key, list, from, to)
   end
   return sum
 end
--- Writes records; the range has names and bytes in alternation. If MSET fails, SET does the same: a
--- Redis user that was set up for an older build may only SET. After any other error, SET fails as
--- well and ends the script.
+-- Writes records; the range has names and bytes in alternation.
 local function putMany(list, from, to)
   for first = from, to - 1, 4000 do
     local last = first + 4000 < to and first + 3999 or to - 1
-    if redis.pcall('MSET', unpack(list, first, last)).err then
-      for i = first, last, 2 do redis.call('SET', list[i], list[i + 1]) end
-    end
+    redis.call('MSET', unpack(list, first, last))
   end
 end
 -- The set of the positions of a group's failed checks, counted from 0; nil if none fails. An empty
@@ -90,11 +86,10 @@ local function staleChecks(list, names, large, absent, tags, found, lastUsed)
       stale[i - names] = true
     end
   end
-  -- Usually none of these exists, and one EXISTS shows that without reading any record. It is
-  -- refused for a Redis user that was set up for an older build.
+  -- Usually none of these exists, and one EXISTS shows that without reading any record.
   for first = absent, tags - 1, 4000 do
     local last = first + 4000 < tags and first + 3999 or tags - 1
-    if redis.pcall('EXISTS', unpack(list, first, last)) ~= 0 then
+    if call('EXISTS', unpack(list, first, last)) ~= 0 then
       for i = first, last do
         if call('GETRANGE', list[i], '0', '11') ~= '' then
           stale = stale or {}
@@ -282,8 +277,7 @@ while batch[at] do
         local change = batch[i]
         keptCount, keptBytes = keptCount + 1, keptBytes + #change
         -- The oldest changes are deleted while there are too many or too many bytes. The XADD does
-        -- that, because a Redis user that was set up for an older build may use no other command
-        -- for it.
+        -- that, because the ACL has no XTRIM.
         local lastDeleted
         -- In place of true, `changesState` can be the id up to which the changes have expired. The
         -- first append deletes one step of them.

@@ -4,9 +4,8 @@
 -- leaves; the name to begin with
 local LEAF_MAX, FILLED = 128, 96
 local left, moved = tonumber(ARGV[1]), 0
-local large = redis.pcall('ZCARD', stateKey)
--- A Redis user that was set up for an older build may not count. It keeps the large set.
-if type(large) == 'table' or large < left or large < ARGV[2] * (call('GET', countKey) or 0) then
+local large = call('ZCARD', stateKey)
+if large < left or large < ARGV[2] * (call('GET', countKey) or 0) then
   return nil
 end
 if not memberAt(boundsKey, '0') then

@@ -109,28 +109,23 @@ describe("the console's changes", { skip: noBrowser }, () => {
     await feed.sees("after the return");
   });
 
-  for (const [name, newestFormat, scope, previous] of [
-    ["a read token cannot undelete", undefined, "read", "old value"],
-    ["a cluster without previous values has a feed too", 2, "write", "not known"],
-  ] as const)
-    test(name, async (t) => {
-      const token = "a-token-for-one-prefix";
-      const tokens = [
-        { scope, prefix: "app/", token: new Secret(token) },
-        { scope: "admin" as const, token: new Secret(adminToken) },
-      ];
-      const { places } = await servedCluster(t, { tokens }, { newestFormat });
-      const client = clientAt(t, places[0].apiUrl, adminToken);
-      const shown = await openConsole(t, places[0].apiUrl, "#/changes?only=deletes", { token });
-      await shown.sees("Live", "main .card");
-      await client.put("app/key", "old value");
-      await client.delete("app/key");
-      await shown.sees(previous, ".change-table");
-      await shown.sees("1 event");
-      assert.deepEqual(
-        (await shown.buttons()).filter((button) => button.startsWith("Undelete")),
-        [],
-      );
-      await (newestFormat === 2 ? shown.sees : shown.seesNo)("epoxy members upgrade");
-    });
+  test("a read token cannot undelete", async (t) => {
+    const token = "a-token-for-one-prefix";
+    const tokens = [
+      { scope: "read" as const, prefix: "app/", token: new Secret(token) },
+      { scope: "admin" as const, token: new Secret(adminToken) },
+    ];
+    const { places } = await servedCluster(t, { tokens });
+    const client = clientAt(t, places[0].apiUrl, adminToken);
+    const shown = await openConsole(t, places[0].apiUrl, "#/changes?only=deletes", { token });
+    await shown.sees("Live", "main .card");
+    await client.put("app/key", "old value");
+    await client.delete("app/key");
+    await shown.sees("old value", ".change-table");
+    await shown.sees("1 event");
+    assert.deepEqual(
+      (await shown.buttons()).filter((button) => button.startsWith("Undelete")),
+      [],
+    );
+  });
 });
