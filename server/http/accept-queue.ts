@@ -26,5 +26,8 @@ export function acceptFirst(server: Server): () => Promise<void> | undefined {
     accepting = undefined;
   }
 
-  return () => (hasAccepted ? (accepting ??= accept()) : accepting);
+  return () => {
+    if (hasAccepted) accepting ??= accept();
+    return accepting;
+  };
 }
