@@ -12,7 +12,9 @@ export function registerBackupCommands(program: Command): void {
     .description(
       "write a consistent snapshot of all keys (- for standard output); exit code 4 without a quorum",
     )
-    .option("--strict", "the default: fail unless the backup has every acknowledged write")
+    .addOption(
+      new Option("--strict", "the default: fail without every acknowledged write").hideHelp(),
+    )
     .addOption(
       new Option(
         "--incomplete",
