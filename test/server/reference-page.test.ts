@@ -124,3 +124,8 @@ test("every advisory is documented, in the guide and in the OpenAPI document", a
   const { description } = components.schemas.Advisory.properties.code;
   assert.deepEqual(documented(description, /\b([a-z]+[A-Z]\w+)/g), codes);
 });
+
+test("the example of a lock renews the lease while it holds the lock", () => {
+  const [example] = /```sh\n[^`]*\/acquire[^`]*```/.exec(api);
+  assert.match(example.slice(example.indexOf("/acquire")), /\/renew/);
+});
