@@ -1,26 +1,13 @@
 /** Thousands of clients list the same megabytes from a server with a small heap, and read late. */
 import assert from "node:assert/strict";
-import { Agent, get } from "node:http";
+import { Agent } from "node:http";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import { startCluster } from "../support/cluster.ts";
+import { readLate } from "../support/late-reader.ts";
 
 const KEYS = 900;
 const VALUE = "v".repeat(4_000);
-const READ_AFTER_MS = 3_000;
-
-/** @returns the status, and the bytes of a page */
-function listLate(url: string, agent: Agent): Promise<{ status: number; bytes: number }> {
-  return new Promise((resolve, reject) => {
-    get(url, { agent }, async (response) => {
-      await sleep(READ_AFTER_MS);
-      let bytes = 0;
-      response.on("data", (chunk) => (bytes += chunk.length)).on("error", reject);
-      response.on("end", () => resolve({ status: response.statusCode, bytes }));
-    }).on("error", reject);
-  });
-}
 
 test("large lists with slow readers", async (t) => {
   const env = { NODE_OPTIONS: "--max-old-space-size=512" };
@@ -39,7 +26,7 @@ test("large lists with slow readers", async (t) => {
           const agent = new Agent();
           const lists = [];
           for (let i = 0; i < count; i++) {
-            lists.push(listLate(`${url}/v1/kv?prefix=list/&limit=1000&read=${read}`, agent));
+            lists.push(readLate(`${url}/v1/kv?prefix=list/&limit=1000&read=${read}`, agent));
             if (i % 100 === 99) await client.put("alive", `${i}`, { lease });
           }
           const responses = await Promise.all(lists).finally(() => agent.destroy());

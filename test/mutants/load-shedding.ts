@@ -68,4 +68,11 @@ export const loadShedding: readonly Mutant[] = [
     "false",
     `${TEST}sends its clients elsewhere`,
   ),
+  mutant(
+    "a page is read before the waiting connections are accepted",
+    "server/http/admission.ts",
+    "await beforePage?.();",
+    "void beforePage;",
+    "server/accept-queue: connections that wait",
+  ),
 ];

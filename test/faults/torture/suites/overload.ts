@@ -1,10 +1,13 @@
 /** Overload of the cluster, and maximum contention on one key. */
+import { Agent } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
+import { readLate } from "../../../support/late-reader.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { keysOf } from "../load.ts";
 import { rssMiB } from "../processes.ts";
 import { gaugeAt, quantileAt } from "../scrape.ts";
 
+const READ_MODES = ["local", "linearizable"];
 const writersEach = 3;
 /** With more concurrent operations on one key, the linearizability check takes over a minute. */
 const hotInFlightMax = 8;
@@ -15,6 +18,12 @@ export const cases: readonly TortureCase[] = [
     what: "the cluster gets four times the load that it can handle, up to a tenth of it on one key",
     seconds: 20,
     inject: (run) => run.fault("overload", [], () => overload(run)),
+  },
+  {
+    name: "slow-readers",
+    what: "waves of 400 clients list 3 MB at one datacenter, and read their responses late",
+    seconds: 20,
+    inject: (run) => run.fault("slow readers", [1], () => listSlowly(run)),
   },
   {
     name: "one-key",
@@ -83,6 +92,25 @@ async function overload(run: Run): Promise<void> {
   const seconds = (performance.now() - fromMs) / 1000;
   for (const [status, count] of at)
     run.most(`${status} a second, of four times as many`, Math.round(count / seconds));
+}
+
+async function listSlowly(run: Run): Promise<void> {
+  const api = run.cluster.api(1);
+  const value = "v".repeat(30_000);
+  const keys = Array.from({ length: 100 }, (_, i) => `large/${i}`);
+  for (const key of keys) await api.request("PUT", `/v1/kv/${key}`, { body: value });
+  while (performance.now() < run.endMs) {
+    const agent = new Agent();
+    const list = () =>
+      readLate(`${api.url}/v1/kv?prefix=large/&limit=100&read=${run.rng.pick(READ_MODES)}`, agent);
+    const responses = await Promise.all(Array.from({ length: 400 }, list));
+    agent.destroy();
+    for (const { status, bytes } of responses) {
+      run.count(`large lists: ${status}`);
+      if (status === 200 ? bytes < keys.length * value.length : status !== 429 && status !== 503)
+        run.violation(`a large list got ${bytes} bytes with the status ${status}`);
+    }
+  }
 }
 
 async function writeOneKey(run: Run): Promise<void> {
