@@ -1,13 +1,16 @@
 // Bundles the client for users' own bundlers, and for runtimes other than Node. Both `epoxy/client`
 // and the package `epoxy-client` ship these files. The caller supplies esbuild and undici: an
 // install of `epoxy-client` from a git URL has them only in that package's folder.
-import { copyFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
+const root = fileURLToPath(new URL("..", import.meta.url));
 const fetchAgent = fileURLToPath(
   new URL("../epoxy-client/src/transport/fetch-agent.ts", import.meta.url),
 );
+/** An install from a git URL has its packages only here, where the files of lib/ do not look. */
+export const nodePaths = [join(root, "epoxy-client", "node_modules")];
 const noHeap = fileURLToPath(new URL("../epoxy-client/src/core/heap-browser.ts", import.meta.url));
 
 /** @type {import("esbuild").Plugin} */
@@ -29,9 +32,9 @@ const readableEnv = `const readableEnv =
     : {};`;
 
 /**
- * Writes three files into `outdir`. `browser.js` sends requests with `fetch`. `standalone.js` is
- * for Node's API and includes undici. `standalone.cjs` is the same as CommonJS, for loaders that
- * cannot require an ES module, such as Jest's.
+ * Writes three bundles and the licences of their packages into `outdir`. `browser.js` sends
+ * requests with `fetch`. `standalone.js` is for Node's API and includes undici. `standalone.cjs` is
+ * the same as CommonJS, for loaders that cannot require an ES module, such as Jest's.
  *
  * undici is CommonJS and loads Node's modules with `require`, which an ES module lacks. A user's
  * bundle in that format would therefore fail at its start if it took undici from node_modules. Both
@@ -47,7 +50,14 @@ const readableEnv = `const readableEnv =
  */
 export async function bundleClient({ build, undici, entry, outdir }) {
   /** @type {import("esbuild").BuildOptions} */
-  const common = { entryPoints: [entry], bundle: true, format: "esm", logLevel: "error" };
+  const common = {
+    absWorkingDir: root,
+    entryPoints: [entry],
+    nodePaths,
+    bundle: true,
+    format: "esm",
+    logLevel: "error",
+  };
   /** @type {import("esbuild").BuildOptions} */
   const standalone = {
     ...common,
@@ -56,7 +66,7 @@ export async function bundleClient({ build, undici, entry, outdir }) {
     alias: { undici },
     define: { "process.env": "readableEnv" },
   };
-  await Promise.all([
+  const [, { metafile }] = await Promise.all([
     build({
       ...common,
       outfile: join(outdir, "browser.js"),
@@ -69,6 +79,7 @@ export async function bundleClient({ build, undici, entry, outdir }) {
     build({
       ...standalone,
       outfile: join(outdir, "standalone.js"),
+      metafile: true,
       // Not `createRequire(import.meta.url)`: a user's CommonJS bundle has no `import.meta`.
       banner: { js: `const require = process.getBuiltinModule;\n${readableEnv}` },
     }),
@@ -81,7 +92,7 @@ export async function bundleClient({ build, undici, entry, outdir }) {
       footer: { js: "})(process.getBuiltinModule);" },
     }),
   ]);
-  copyFileSync(join(dirname(undici), "LICENSE"), join(outdir, "LICENSE-undici.txt"));
+  writeFileSync(join(outdir, "licenses.txt"), licensesOf(Object.keys(metafile.inputs)));
 }
 
 /**
@@ -92,4 +103,26 @@ export async function bundleClient({ build, undici, entry, outdir }) {
  */
 export function markAsCommonJs(folder) {
   writeFileSync(join(folder, "package.json"), '{ "type": "commonjs" }\n');
+}
+
+/**
+ * The licences of the bundled packages, which must be distributed with their code.
+ *
+ * @param {string[]} inputs
+ * @returns {string}
+ */
+export function licensesOf(inputs) {
+  const folders = new Set(
+    inputs.flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []),
+  );
+  const texts = [...folders].sort().map((folder) => {
+    const file = readdirSync(resolve(root, folder)).find((name) => /^licen[cs]e/i.test(name));
+    const read = (/** @type {string} */ name) => readFileSync(resolve(root, folder, name), "utf8");
+    // A package without the text names its licence in its manifest.
+    const text = file === undefined ? JSON.parse(read("package.json")).license : read(file);
+    if (typeof text !== "string")
+      throw new Error(`${folder} names no licence, so a bundle cannot include it`);
+    return `${folder.split("node_modules/").at(-1)}\n\n${text.trim()}\n`;
+  });
+  return texts.join("\n----\n\n");
 }

@@ -3,7 +3,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
-import { licensesOf } from "./bundle-console.mjs";
+import { licensesOf } from "./bundle-client.mjs";
+import { bundleOnDemand } from "./bundle-console.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -31,6 +32,9 @@ export async function bundleTesting(outdir) {
       format: "esm",
       // It reads its pages from its own folder, and is loaded only for /docs.
       external: ["@fastify/swagger-ui"],
+      plugins: [bundleOnDemand],
+      // The package's main file is UMD, whose imports esbuild cannot follow.
+      alias: { "jsonc-parser": "jsonc-parser/lib/esm/main.js" },
       banner: {
         js: 'const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);',
       },

@@ -8,6 +8,7 @@ import type { Client } from "../../epoxy-client/src/client.ts";
 import { queryOf, toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { clusterIdOf } from "../../epoxy-client/src/transport/cluster-id.ts";
 import { isConsulRecord } from "../../lib/input/consul-entries.ts";
+import { inUtf8 } from "../../lib/input/decode.ts";
 import { InputError } from "../../lib/input/input-error.ts";
 import { quantity } from "../../lib/input/quantity.ts";
 import { uncompressed } from "../../lib/input/uncompressed.ts";
@@ -33,7 +34,7 @@ export async function readBackup(
   const reader = createBackupParser(name);
   let head: Head;
   try {
-    for await (const chunk of uncompressed(read()))
+    for await (const chunk of inUtf8(uncompressed(read())))
       for (const [key, { value, lease }] of reader.take(chunk))
         if (key.startsWith(only))
           keys.set(

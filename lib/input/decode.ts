@@ -1,11 +1,10 @@
 /**
- * Decodes text as editors and shells save it: in UTF-8 or UTF-16, with or without a byte-order
- * mark.
+ * Decodes text in UTF-8, or in UTF-16 with a byte-order mark. Other bytes are refused, because
+ * replacing them would turn one key or secret into another.
  */
-import { hexOf, utf8Length } from "./bytes.ts";
+import { peek, utf8Of } from "./bytes.ts";
 import { InputError, lineAndColumn } from "./input-error.ts";
-
-const REPLACEMENT = "\ufffd";
+import { loadEncodings } from "./on-demand.ts";
 
 /**
  * The text without its byte-order mark.
@@ -18,38 +17,37 @@ export function decodeText(
   { encoding = encodingOf(bytes), line = 1 } = {},
 ): string {
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    // UTF-16 without a byte-order mark is valid UTF-8, with U+0000 between its letters.
+    if (!text.includes("\0")) return text;
   } catch {
-    if (encoding !== "utf-8") throw corruptUtf16();
-    throw new InputError(
-      `${firstWrong(bytes, line)}: it is not saved as UTF-8, perhaps in a Windows code page; save it as UTF-8`,
-    );
+    // The decoder's error has no place.
   }
+  const lossy = new TextDecoder(encoding).decode(bytes);
+  const place = lineAndColumn(lossy, lossy.replaceAll("\0", "\ufffd").indexOf("\ufffd"), line);
+  throw new InputError(
+    `${place}: it is not saved as UTF-8 text: convert it, or extract it if it is an archive`,
+  );
 }
 
-export function corruptUtf16(): InputError {
-  return new InputError("it is saved as UTF-16 and is corrupt: save it as UTF-8");
+/** Converts a stream in UTF-16 to UTF-8, and passes any other through. @throws InputError */
+export async function* inUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const { head, all } = await peek(chunks);
+  const encoding = encodingOf(head);
+  if (encoding === "utf-8") return yield* all;
+  const decoder = new TextDecoder(encoding, { fatal: true });
+  const convert = (chunk?: Uint8Array): Uint8Array => {
+    try {
+      return utf8Of(decoder.decode(chunk, { stream: chunk !== undefined }));
+    } catch {
+      throw new InputError("it is saved as UTF-16 and is corrupt: copy or export it again");
+    }
+  };
+  for await (const chunk of all) yield convert(chunk);
+  yield convert();
 }
 
-/**
- * Text without a byte-order mark is taken to begin with an ASCII character. Then a zero byte beside
- * it means UTF-16.
- */
-export function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second)) return "utf-16be";
-  return "utf-8";
-}
-
-function firstWrong(bytes: Uint8Array, line: number): string {
-  const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
-  let at = -1;
-  let start = 0;
-  // The text may really contain a replacement character, so the bytes are compared too.
-  do {
-    const next = text.indexOf(REPLACEMENT, at + 1);
-    start += utf8Length(text.slice(Math.max(at, 0), next));
-    at = next;
-  } while (hexOf(bytes.subarray(start, start + 3)) === "efbfbd");
-  return lineAndColumn(text.slice(0, at).replace(/^\ufeff/, ""), at, line);
+function encodingOf(head: Uint8Array): string {
+  // No byte-order mark begins with ASCII, so most files do not load the library.
+  return (head[0] ?? 0) < 0x80 ? "utf-8" : (loadEncodings().getBOMEncoding(head) ?? "utf-8");
 }

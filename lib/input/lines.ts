@@ -1,10 +1,9 @@
 /** Streams text line by line, in the encodings that editors and shells save. */
-import { concat, utf8Of } from "./bytes.ts";
-import { corruptUtf16, decodeText, encodingOf } from "./decode.ts";
+import { concat } from "./bytes.ts";
+import { decodeText, inUtf8 } from "./decode.ts";
 import { InputError } from "./input-error.ts";
 
 export type Line = { readonly number: number; readonly text: string };
-type Decoder = InstanceType<typeof TextDecoder>;
 
 export class LineTooLong extends InputError {
   readonly line: number;
@@ -15,8 +14,6 @@ export class LineTooLong extends InputError {
 }
 
 const LINE_END = 0x0a;
-
-const utf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
  * Yields the non-blank lines in batches, one per chunk, since awaiting each line would cost more
@@ -35,7 +32,7 @@ export async function* readLineBatches(
   const split = (last: Uint8Array): Line[] => {
     const bytes = parts.length === 0 ? last : concat([...parts, last]);
     const first = next;
-    const lines = textOf(bytes, first).split("\n");
+    const lines = decodeText(bytes, { encoding: "utf-8", line: first }).split("\n");
     next += lines.length;
     // Concatenated files may each have a byte-order mark.
     return lines
@@ -62,43 +59,4 @@ export async function* readLineBatches(
 
 function isWritten({ text }: Line): boolean {
   return text.trim() !== "";
-}
-
-/** @param line the number of the first line, for messages */
-function textOf(bytes: Uint8Array, line: number): string {
-  try {
-    return utf8.decode(bytes);
-  } catch {
-    return decodeText(bytes, { encoding: "utf-8", line });
-  }
-}
-
-async function* inUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let first: Uint8Array = new Uint8Array(0);
-  let decoder: Decoder | null = null;
-  let isUtf8 = false;
-  for await (const chunk of chunks) {
-    if (isUtf8) yield chunk;
-    else if (decoder !== null) yield recoded(decoder, chunk);
-    else {
-      // Two bytes show the encoding, and a pipe may bring them one by one.
-      first = concat([first, chunk]);
-      if (first.length < 2) continue;
-      const encoding = encodingOf(first);
-      isUtf8 = encoding === "utf-8";
-      decoder = new TextDecoder(encoding, { fatal: true });
-      yield isUtf8 ? first : recoded(decoder, first);
-    }
-  }
-  if (decoder === null) yield first;
-  else if (!isUtf8) yield recoded(decoder);
-}
-
-/** @param chunk left out at the end of the text */
-function recoded(decoder: Decoder, chunk?: Uint8Array): Uint8Array {
-  try {
-    return utf8Of(chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true }));
-  } catch {
-    throw corruptUtf16();
-  }
 }

@@ -1,3 +1,5 @@
+import editDistance from "damerau-levenshtein";
+
 /**
  * No known name is longer. The rest of a given one is ignored, since each of its characters would
  * be compared with each known name.
@@ -34,27 +36,5 @@ export function unknownName(given: string, known: readonly string[]): string {
  */
 function distance(a: string, b: string): number {
   const isPart = Math.min(a.length, b.length) > 2 && (a.includes(b) || b.includes(a));
-  return isPart ? Math.abs(a.length - b.length) / 100 : edits(a, b);
-}
-
-/** The number of letters to add, remove, replace, or swap with their neighbour. */
-function edits(a: string, b: string): number {
-  let older: readonly number[] = [];
-  let previous: readonly number[] = Array.from({ length: b.length + 1 }, (_, column) => column);
-  for (let row = 1; row <= a.length; row++) {
-    const current = [row];
-    for (let column = 1; column <= b.length; column++) {
-      const isSame = a[row - 1] === b[column - 1];
-      const isSwapped = a[row - 1] === b[column - 2] && a[row - 2] === b[column - 1];
-      current[column] = Math.min(
-        (previous[column] as number) + 1,
-        (current[column - 1] as number) + 1,
-        (previous[column - 1] as number) + (isSame ? 0 : 1),
-        isSwapped ? (older[column - 2] as number) + 1 : Number.POSITIVE_INFINITY,
-      );
-    }
-    older = previous;
-    previous = current;
-  }
-  return previous[b.length] as number;
+  return isPart ? Math.abs(a.length - b.length) / 100 : editDistance(a, b).steps;
 }

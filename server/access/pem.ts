@@ -1,34 +1,20 @@
-/**
- * Parses certificate and key files, and recognizes the formats that are commonly given in place of
- * PEM.
- */
+/** Parses certificate and key files in PEM form. */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { decodeText, encodingOf } from "../../lib/input/decode.ts";
+import { decodeText } from "../../lib/input/decode.ts";
 import { Secret } from "./secret.ts";
 
 export type Chain = readonly [X509Certificate, ...X509Certificate[]];
 
-const ASN1_SEQUENCE = 0x30;
-/** A PKCS #12 file begins with its version, the integer 3 (RFC 7292, section 4). */
-const PKCS12_VERSION = Buffer.from([0x02, 0x01, 0x03]);
-
-/** @throws Error that names the file's format and the command that converts it */
+/** @throws Error with the commands that convert the binary formats */
 export function pemText(bytes: Uint8Array, content: "certificates" | "key"): string {
-  const buffer = Buffer.from(bytes);
-  const [tag, length = 0] = buffer;
-  const isBinary =
-    encodingOf(bytes) === "utf-8" &&
-    !buffer.includes("-----BEGIN") &&
-    buffer.some((byte) => byte < 0x09);
-  if (tag !== ASN1_SEQUENCE || !isBinary) return decodeText(bytes);
-  const start = 2 + (length > 0x80 ? length - 0x80 : 0);
-  const isPkcs12 = buffer.subarray(start, start + PKCS12_VERSION.length).equals(PKCS12_VERSION);
-  const command = isPkcs12
-    ? `pkcs12 ${content === "key" ? "-nocerts -nodes" : "-nokeys"}`
-    : `${content === "key" ? "pkey" : "x509"} -inform der`;
-  throw new Error(
-    `it is in ${isPkcs12 ? "PKCS #12" : "DER"} format: convert it to PEM with \`openssl ${command} -in FILE -out NEW.pem\``,
-  );
+  try {
+    return decodeText(bytes);
+  } catch {
+    const [der, pkcs12] = content === "key" ? ["pkey", "-nocerts -nodes"] : ["x509", "-nokeys"];
+    throw new Error(
+      `it is not PEM text in UTF-8: convert DER with \`openssl ${der} -inform der -in FILE -out NEW.pem\`, or PKCS #12 with \`openssl pkcs12 ${pkcs12} -in FILE -out NEW.pem\``,
+    );
+  }
 }
 
 /**

@@ -4,7 +4,8 @@
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { text } from "node:stream/consumers";
-import { StringDecoder } from "node:string_decoder";
+import { inUtf8 } from "../../lib/input/decode.ts";
+import { uncompressed } from "../../lib/input/uncompressed.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import type { BackupEntry } from "../../proposals/backup/take.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -67,7 +68,7 @@ export async function* readBackupEntries(source: Source): AsyncGenerator<BackupE
     typeof source === "string" ? { name: source, read: () => createReadStream(source) } : source;
   const reader = createBackupParser(name);
   try {
-    for await (const chunk of read()) yield* reader.take(chunk);
+    for await (const chunk of inUtf8(uncompressed(read()))) yield* reader.take(chunk);
   } catch (error) {
     if (error instanceof EpoxyError) throw error;
     throw new EpoxyError("badRequest", `${name}: ${whyUnreadable(error)}`);
@@ -85,7 +86,7 @@ export function createBackupParser(name: string): {
   end(): Backup;
 } {
   const hash = createHash("sha256");
-  const decoder = new StringDecoder("utf8");
+  const decoder = new TextDecoder();
   let rest = "";
   let head = null as Head | null;
   let end = null as End["end"] | null;
@@ -95,14 +96,13 @@ export function createBackupParser(name: string): {
   function takeLine(line: string): readonly BackupEntry[] {
     number++;
     if (end !== null) throw corrupt(name, `something follows its end, in line ${number}`);
-    if (number === 1) refuseCompressed(name, line);
-    if (number === 1) refuseConverted(name, line);
     const parsed = parse(name, line, number);
     if ("end" in parsed && number > 1) {
       end = (parsed as End).end;
       return [];
     }
-    hash.update(`${line}\n`);
+    // git or an editor may have converted the line ends to CRLF.
+    hash.update(`${line.trimEnd()}\n`);
     if (number === 1) {
       head = headOf(name, parsed as Head);
       return [];
@@ -118,14 +118,14 @@ export function createBackupParser(name: string): {
     take(chunk) {
       // Not `readline`: from Node 24 on it also ends lines at U+2028, which JSON strings may
       // contain.
-      const lines = decoder.write(chunk).split("\n");
+      const lines = decoder.decode(chunk, { stream: true }).split("\n");
       // `rest` is not searched again, which would take quadratic time for a long line.
       lines[0] = `${rest}${lines[0]}`;
       rest = lines.pop() ?? "";
       return lines.flatMap(takeLine);
     },
     end() {
-      const last = rest + decoder.end();
+      const last = rest + decoder.decode();
       if (last !== "") takeLine(last);
       if (head === null) throw corrupt(name, "it is empty");
       if (end === null) throw corrupt(name, "its end is missing: it was truncated");
@@ -136,42 +136,6 @@ export function createBackupParser(name: string): {
       return { head, keys: end.keys, floor };
     },
   };
-}
-
-/** The magic numbers of compressed files, decoded as text. */
-const magicNumbers = { gzip: "\x1f\ufffd", zstd: "(\ufffd/\ufffd", xz: "\ufffd7zXZ", bzip2: "BZh" };
-
-function refuseCompressed(name: string, line: string): void {
-  const [program] =
-    Object.entries(magicNumbers).find(([, beginning]) => line.startsWith(beginning)) ?? [];
-  if (program === undefined) return;
-  const file = /^[\w./-]+$/.test(name) ? name : "FILE";
-  throw new EpoxyError(
-    "badRequest",
-    `${name} is compressed. Decompress it: ${program} -dc ${file} | epoxy restore - --store URL`,
-  );
-}
-
-/**
- * What git, editors and PowerShell make of a backup's first line, and the command that undoes it.
- */
-const conversions = [
-  [/^\ufffd\ufffd\0?\{\0/, "it is in UTF-16", "iconv -f UTF-16 -t UTF-8 FILE | tr -d '\\r'"],
-  [/^\ufeff/, "it begins with a byte-order mark", "tail -c +4 FILE | tr -d '\\r'"],
-  [/\r$/, "its line ends are CRLF", "tr -d '\\r' < FILE"],
-] as const;
-
-function refuseConverted(name: string, line: string): void {
-  const [, cause, command] = conversions.find(([pattern]) => pattern.test(line)) ?? [];
-  if (
-    cause === undefined ||
-    !line.slice(0, HEAD_BYTES_MAX).replaceAll("\0", "").includes('"epoxyBackup"')
-  )
-    return;
-  throw corrupt(
-    name,
-    `${cause}, because a program has converted it as text. Convert it back: ${command} > repaired.backup`,
-  );
 }
 
 function entryOf(

@@ -103,8 +103,7 @@ function whyNot(body: Buffer): string {
     if (error instanceof InputError) return `: ${error.message}`;
     throw error;
   }
-  // JSON has no zero bytes. In UTF-16 every second byte of ASCII text is zero.
-  return body.includes(0) || !isUtf8(body)
-    ? ": it is UTF-16"
-    : ': it has a field called "__proto__" or "constructor", which no request has';
+  return isUtf8(body)
+    ? ': it has a field called "__proto__" or "constructor", which no request has'
+    : ": it is UTF-16";
 }

@@ -2,7 +2,7 @@
  * Reads the peer secrets, the API's tokens, the passphrases of keys and Temporal's API key from the
  * environment and files.
  */
-import { decodeText, encodingOf } from "../../lib/input/decode.ts";
+import { decodeText } from "../../lib/input/decode.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { PEER_SECRET_BYTES_MIN, PEER_SECRETS_MAX } from "../access/peer-signatures.ts";
 import { Secret } from "../access/secret.ts";
@@ -16,7 +16,7 @@ import {
   TOKEN_CHARACTERS_MIN,
 } from "../access/tokens.ts";
 import type { ConfigFile, ReadFile } from "./config-file.ts";
-import { commentsOf, lacksToken, parseTokenLine, withoutComments } from "./secret-lines.ts";
+import { lacksToken, parseTokenLine, withoutComments } from "./secret-lines.ts";
 import { areSameSecrets, differsFromFile, type SecretVariables } from "./secret-variables.ts";
 import { type Environment, FROM_FILE, variable } from "./sources.ts";
 import { passphraseVariable } from "./tls.ts";
@@ -75,13 +75,10 @@ export function temporalKeyProblem(key: Secret | null): string | null {
     : null;
 }
 
-/**
- * Keeps line ends and quotes around a secret, since older builds in other datacenters sign with
- * them.
- */
+/** Keeps line ends and quotes around a secret, since other datacenters may sign with them. */
 function peerSecrets(
   { environment, file, readFile }: Input,
-  { problems, warnings }: Diagnostics,
+  { problems }: Diagnostics,
 ): Found<Secret> {
   const current = asGiven(environment, "EPOXY_PEER_SECRET");
   const previous = asGiven(environment, "EPOXY_PEER_SECRET_PREVIOUS");
@@ -96,9 +93,7 @@ function peerSecrets(
     const given = texts;
     source = "EPOXY_PEER_SECRET_FILE";
     try {
-      texts = secretsIn(readFile(path), (warning) =>
-        warnings.push(`EPOXY_PEER_SECRET_FILE ${path} ${warning}`),
-      );
+      texts = secretsIn(readFile(path));
       if (texts.length === 0) problems.push(`EPOXY_PEER_SECRET_FILE ${path} is empty`);
       else if (current.length > 0 && !areSameSecrets(given, texts))
         problems.push(differsFromFile("EPOXY_PEER_SECRET", path));
@@ -124,34 +119,10 @@ function peerSecrets(
   };
 }
 
-/**
- * The secrets of a file, one a line. Older builds also took bytes that are not UTF-8. Such bytes
- * are read as those builds read them, or this datacenter could not talk to one with an older build.
- *
- * @throws InputError
- */
-function secretsIn(bytes: Uint8Array, warn: (warning: string) => void): string[] {
-  const linesOf = (text: string) =>
-    text
-      .split("\n")
-      .map((line) => line.trim())
-      .filter((line) => line !== "");
-  const areSecrets = (lines: readonly string[]) =>
-    lines.length > 0 && lines.length <= PEER_SECRETS_MAX && lines.every(isLong);
-  const raw = linesOf(Buffer.from(bytes).toString("utf8"));
-  const isUtf16 = encodingOf(bytes) !== "utf-8";
-  const hasComment =
-    commentsOf(isUtf16 ? raw.map((line) => line.replace(/[\0\ufffd]/g, "")) : raw).length > 0;
-  if (hasComment && areSecrets(raw))
-    warn(
-      "has a line that begins with #. It is a comment here, but older builds accept it as a secret, and sign with it if it is the first line, which this build refuses. Once it is below the secret in every datacenter, delete it. If it is a secret, put it in quotes",
-    );
-  const lines = withoutComments(raw);
-  if (!areSecrets(lines) || (isUtf16 && hasComment))
-    return withoutComments(linesOf(decodeText(bytes)));
-  if (/[\0\ufffd]/.test(lines.join()))
-    warn("is not text in UTF-8: the other datacenters need the same bytes");
-  return lines;
+/** The secrets of a file, one a line. @throws InputError */
+function secretsIn(bytes: Uint8Array): string[] {
+  const lines = decodeText(bytes).split("\n");
+  return withoutComments(lines.map((line) => line.trim()).filter((line) => line !== ""));
 }
 
 /**

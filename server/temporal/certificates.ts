@@ -4,6 +4,7 @@
  */
 import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { type ConfigDataSource, loadClientConfigProfile } from "@temporalio/envconfig";
+import { decodeText } from "../../lib/input/decode.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { type TemporalTls, validityProblems } from "../access/certificates.ts";
 import { certificatesIn } from "../access/pem.ts";
@@ -44,7 +45,7 @@ function textOf(source: ConfigDataSource | undefined, readFile: Reader): string 
   if (source === undefined) return null;
   if (!("path" in source)) return Buffer.from(source.data).toString();
   try {
-    return Buffer.from(readFile(source.path)).toString();
+    return decodeText(readFile(source.path));
   } catch (error) {
     throw new Error(`${source.path}: ${whyUnreadable(error)}`);
   }

@@ -1,6 +1,5 @@
 /** `epoxy import BACKUP --only PREFIX`. */
 import assert from "node:assert/strict";
-import { execSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -112,22 +111,18 @@ test("a backup that is corrupt outside of the prefix is refused, as are wrong op
   assert.deepEqual(await stored(), {});
 });
 
-test("a backup that was converted as text is refused with the cause, and with a command that repairs it", async (t) => {
-  const { run, save, root } = await importStage(t);
-  const whole = backupOf(3, [["a/k", "é\r\n"]]);
-  const crlf = whole.replaceAll("\n", "\r\n");
-  for (const [FILE, cause] of [
-    [crlf, /line ends are CRLF/],
-    [`\ufeff${crlf}`, /byte-order mark/],
-    [Buffer.from(`\ufeff${crlf}`, "utf16le"), /is in UTF-16/],
-  ]) {
-    save({ FILE });
-    const { code, stderr } = await run("import ./FILE --only a/");
-    assert.match(stderr, cause);
-    execSync(/Convert it back: (.*)/.exec(stderr)[1], { cwd: root });
-    assert.deepEqual([code, readFileSync(`${root}/repaired.backup`, "utf8")], [2, whole]);
-  }
-});
+for (const [name, convert] of Object.entries({
+  CRLF: (text) => text.replaceAll("\n", "\r\n"),
+  "a byte-order mark": (text) => `\ufeff${text}`,
+  "UTF-16": (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"),
+}))
+  test(`a backup that was saved with ${name} is read`, async (t) => {
+    const { run, save, stored } = await importStage(t);
+    save({ file: convert(backupOf(3, [["a/k", "é\r\n"]])) });
+    const { code, stderr } = await run(`import ./file --only a/ ${OTHER}`);
+    assert.equal(code, 0, stderr);
+    assert.deepEqual(await stored(), { "a/k": "é\r\n" });
+  });
 
 test("--only names the backup's cluster and time, and refuses another cluster, a split name and a stale backup", async (t) => {
   const { run, save, fill, stored, servers } = await importStage(t);

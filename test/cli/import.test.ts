@@ -117,7 +117,7 @@ const wrong: readonly (readonly [string, string | Uint8Array, RegExp])[] = [
   [
     "no JSON",
     '{"key":"z",}',
-    /keys\.jsonl: it is not JSON: line 5, column 11: there is a comma too many/,
+    /keys\.jsonl: it is not JSON: line 5, column 12: property name expected/,
   ],
   ["an unknown field", '{"key":"z","valu":"1"}', /line 5: .*valu/],
   [

@@ -148,18 +148,13 @@ test("backup explains that its target is a directory or a full device", async ()
     assert.match(isFull.stderr, /^epoxy: \/dev\/full cannot be written: no space left on device$/m);
 });
 
-test("restore reads standard input, and says how to decompress a compressed file", async (t) => {
+test("restore reads a gzipped backup from standard input", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
-  const packed = at("epoxy.backup.gz");
-  writeFileSync(packed, gzipSync(whole));
-  const isPacked = await runCli(["restore", packed, "--redis", redis.url]);
-  assert.equal(isPacked.code, 1);
-  const [, command = ""] =
-    /Decompress it: (.*) \| epoxy restore - --store URL$/m.exec(isPacked.stderr) ?? [];
-  assert.equal(command, `gzip -dc ${packed}`);
-  const input = execFileSync("sh", ["-c", command], { encoding: "utf8" });
-  const cut = await runCli(["restore", "-", "--redis", redis.url], { input: input.slice(0, -9) });
+  const input = gzipSync(whole);
+  const cut = await runCli(["restore", "-", "--redis", redis.url], {
+    input: gzipSync(whole.slice(0, -9)),
+  });
   assert.match(cut.stderr, /^epoxy: standard input is corrupt, so nothing of it is used/);
   const { code, stdout, stderr } = await runCli(["restore", "-", "--redis", redis.url], { input });
   assert.equal(code, 0, stderr);

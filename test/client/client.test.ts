@@ -263,6 +263,13 @@ test("events are reassembled from chunks that are split anywhere", async () => {
   assert.equal(events[0]?.data?.key, "ä");
 });
 
+test("a watch refuses an endless line", async () => {
+  async function* endless() {
+    for (;;) yield Buffer.alloc(2 ** 20, "x");
+  }
+  await assert.rejects(parseEvents(endless()).next(), /a line of more than 16777216 characters/);
+});
+
 test("every write gets its own idempotency key, a given key is kept, and reads have none", async (t) => {
   const { client, seen } = await connect(t, ({ method }) =>
     method === "POST" ? done : { status: 200, body: { version: 1, instance: "1.7" } },

@@ -93,7 +93,7 @@ const encodings: readonly ((text: string) => Buffer)[] = [
   (text) => Buffer.from(text.replaceAll("\n", "\r")),
   (text) => Buffer.from(text.replaceAll("\n", "")),
   (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n\r\n")}`, "utf16le"),
-  (text) => Buffer.from(text, "utf16le").swap16(),
+  (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16(),
 ];
 
 for (const [name, values] of Object.entries(files))
@@ -298,19 +298,21 @@ const refused: readonly (readonly [string | Buffer, RegExp, Options?])[] = [
   [compact({ key: "ä".repeat(513), value: "" }), /it has 1026/],
   [compact({ key: "a", value: "\ud800" }), /UTF-8 form/],
   [compact(["a/", "b/"]), /entry 1: it must be an object/],
-  ['\n[\n\n  {"key": "a" "value": "1"}\n]', /line 4, column 15: a comma/],
-  [pretty(consul).slice(0, -4), /ends too early/],
+  ['\n[\n\n  {"key": "a" "value": "1"}\n]', /line 4, column 15: comma expected/],
+  [pretty(consul).slice(0, -4), /not JSON: line \d+, column \d+: close brace expected/],
   ["/a/port\n5432\n", /not JSON: line 1, column 1/],
   [gzipped.subarray(0, -3), /gzip data is truncated/],
   [Buffer.concat([gzipped, Buffer.from(compact(...own))]), /gzip data is corrupt/],
-  [gzipSync(gzipped), /compressed twice/],
+  [gzipSync(gzipped), /not saved as UTF-8 text/],
   [
     gzipSync(Buffer.from(pretty({ key: "é", value: "1" }), "latin1")),
     /line 2, column 10: it is not saved as UTF-8/,
   ],
-  [gzipSync(`${"meta.json".padEnd(257, "\0")}ustar\0`), /tar archive/],
-  [Buffer.from("fffe00005b0000005d000000", "hex"), /UTF-32/],
-  [Buffer.from("28b52ffd00", "hex"), /zstd/],
+  [gzipSync(`${"meta.json".padEnd(257, "\0")}ustar\0`), /not saved as UTF-8 text/],
+  [Buffer.from("fffe00005b0000005d000000", "hex"), /not saved as UTF-8 text/],
+  [Buffer.from(compact(...own), "utf16le"), /line 1, column 2: it is not saved as UTF-8/],
+  [Buffer.from(`\ufeff${compact(...own)}`, "utf16le").subarray(0, -1), /UTF-16 and is corrupt/],
+  [Buffer.from("28b52ffd00", "hex"), /not saved as UTF-8 text/],
 ];
 for (const [index, [file, cause, options]] of refused.entries())
   test(`rejects invalid file ${index + 1}: ${cause.source}`, () =>

@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { ConfigError, loadSettings } from "../../server/settings/settings.ts";
+import { type ConfigError, loadSettings } from "../../server/settings/settings.ts";
 import type { Environment, Flags } from "../../server/settings/sources.ts";
 
 const secret = "0123456789abcdef0123456789abcdef";
@@ -44,14 +44,14 @@ describe("the config file", () => {
     [
       "in a Windows code page",
       Buffer.from(text, "latin1"),
-      "line 3, column 25: it is not saved as UTF-8, perhaps in a Windows code page; save it as UTF-8",
+      "line 3, column 25: it is not saved as UTF-8 text: convert it, or extract it if it is an archive",
     ],
     [
       "with a comma too many",
       text.replace("]", "],"),
-      'it is not JSON: line 4, column 54: there is a comma too many: "}" follows',
+      "it is not JSON: line 5, column 1: property name expected",
     ],
-    ["as YAML", `peerSecrets: ${secret}\n`, "it is not JSON: it looks like YAML"],
+    ["as YAML", `peerSecrets: ${secret}\n`, "it is not JSON: line 1, column 1: invalid symbol"],
     [
       "with a field of another name",
       '{"redisUrl": "redis://a"}',
@@ -179,21 +179,18 @@ describe("secrets and tokens", () => {
     );
   });
 
-  test("a file in another encoding that an older version accepted is read as before, with a warning", () => {
-    const { peerSecrets, warnings } = inFile(Buffer.alloc(32, 0xe9));
-    assert.deepEqual(
-      peerSecrets.map((each) => each.reveal()),
-      ["\ufffd".repeat(32)],
-    );
-    assert.match(warnings.join(), /EPOXY_PEER_SECRET_FILE s is not text in UTF-8/);
-  });
+  test("a file of secrets in UTF-16 is read without a final newline", () =>
+    assert.equal(inFile(utf16(secret)).peerSecrets[0]?.reveal(), secret));
 
-  test("a file that no version accepted is rejected with its line and column", () =>
-    assert.throws(
-      () => inFile(Buffer.from("caf\xe9", "latin1")),
-      (error: Error) =>
-        error instanceof ConfigError && /FILE s: line 1, column 4/.test(error.message),
-    ));
+  for (const [name, bytes, column] of [
+    ["random bytes", Buffer.alloc(32, 0xe9), 1],
+    ["UTF-16 without a byte-order mark", Buffer.from(secret, "utf16le"), 2],
+  ])
+    test(`a file of ${name} is rejected with its line and column`, () =>
+      assert.throws(() => inFile(bytes), {
+        name: "ConfigError",
+        message: new RegExp(`FILE s: line 1, column ${column}: it is not saved as UTF-8`),
+      }));
 
   test("a token's trailing newline is stripped, and a token that is too long is rejected", () => {
     assert.equal(load({ EPOXY_READ_TOKEN: `${secret}\n` }).tokens[0]?.token.reveal(), secret);

@@ -1,4 +1,5 @@
-/** Parses server-sent events, as far as `/v1/watch` uses the format. */
+/** Reads the server-sent events of `/v1/watch`. */
+import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { WatchEvent } from "../core/types.ts";
 
 /**
@@ -16,35 +17,28 @@ const lineCharsMax = 16 * 1024 * 1024;
 
 export async function* parseEvents(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<StreamEvent> {
   const decoder = new TextDecoder();
-  let rest = "";
-  let fields: Record<string, string> = {};
+  const messages: EventSourceMessage[] = [];
+  const parser = createParser({
+    maxBufferSize: lineCharsMax,
+    onEvent: (message) => messages.push(message),
+    // Behind a proxy that drops `Accept`, a position is only a comment and an id. The parser skips
+    // an event without data.
+    onComment: () => parser.feed("data:\n"),
+    onError({ type }) {
+      if (type === "max-buffer-size-exceeded")
+        throw new Error(
+          `the event stream has a line of more than ${lineCharsMax} characters: is another server at this address?`,
+        );
+    },
+  });
   for await (const chunk of chunks) {
-    // Only the new text is searched: a long line comes in thousands of pieces.
-    const lines = decoder.decode(chunk, { stream: true }).split("\n");
-    lines[0] = rest + lines[0];
-    rest = lines.pop() ?? "";
-    if (rest.length > lineCharsMax)
-      throw new Error(
-        `the event stream has a line of more than ${lineCharsMax} characters: is another server at this address?`,
-      );
-    for (const each of lines) {
-      const line = each.endsWith("\r") ? each.slice(0, -1) : each;
-      if (line === "") {
-        if (Object.keys(fields).length > 0) yield toEvent(fields);
-        fields = {};
-      } else if (!line.startsWith(":")) {
-        const colon = line.indexOf(":");
-        const name = colon < 0 ? line : line.slice(0, colon);
-        const value = colon < 0 ? "" : line.slice(colon + 1).replace(/^ /, "");
-        fields[name] =
-          name === "data" && fields["data"] !== undefined ? `${fields["data"]}\n${value}` : value;
-      }
-    }
+    parser.feed(decoder.decode(chunk, { stream: true }));
+    for (const message of messages.splice(0))
+      if ((message.id ?? message.event) !== undefined) yield toEvent(message);
   }
 }
 
-function toEvent(fields: Record<string, string>): StreamEvent {
-  const { id = "", event, data } = fields as { id?: string; event?: string; data?: string };
+function toEvent({ id = "", event, data }: EventSourceMessage): StreamEvent {
   // An id without an event type only says where a new connection continues, as in browsers.
   if (event === undefined || event === "position" || event === "cut")
     return { id, event: event ?? "position", data: null };
@@ -53,6 +47,6 @@ function toEvent(fields: Record<string, string>): StreamEvent {
   return {
     id: JSON.parse(JSON.stringify(id)),
     event,
-    data: event === "gap" || data === undefined ? null : JSON.parse(data),
+    data: event === "gap" ? null : JSON.parse(data),
   } as WatchEvent;
 }
