@@ -32,7 +32,7 @@ import { durationOf } from "../time-option.ts";
 
 type Options = { readonly out: string; readonly days: string };
 
-export function generate(args: readonly string[], options: Options): void {
+export async function generate(args: readonly string[], options: Options): Promise<void> {
   const { out, days } = parseOptions(options);
   const datacenters = args.map(parseSubject).map(({ name, hosts }) => {
     if (hosts === null)
@@ -53,10 +53,10 @@ export function generate(args: readonly string[], options: Options): void {
     ca,
     shared,
     files: caFiles,
-  } = isNew(out) ? newCluster() : { ca: readCa(out), shared: readShared(out), files: {} };
+  } = isNew(out) ? await newCluster() : { ca: readCa(out), shared: readShared(out), files: {} };
   const files: Record<string, string> = { ...caFiles };
   for (const { name, hosts } of added) {
-    const { cert, key } = issue(ca, hosts, profileOf(ca, name, days));
+    const { cert, key } = await issue(ca, hosts, profileOf(ca, name, days));
     Object.assign(
       files,
       under(name, {
@@ -86,7 +86,7 @@ export function generate(args: readonly string[], options: Options): void {
   );
 }
 
-export function client(names: readonly string[], options: Options): void {
+export async function client(names: readonly string[], options: Options): Promise<void> {
   const { out, days } = parseOptions(options);
   checkNames(names);
   const ca = readCa(out);
@@ -97,7 +97,7 @@ export function client(names: readonly string[], options: Options): void {
       throw new CommandError(
         `${join(out, folder)} already exists: choose another name, or run \`${renewCommand(out, `${CLIENTS}/${name}`)}\``,
       );
-    const { cert, key } = issue(ca, [], { ...profileOf(ca, name, days), usedBy: ["client"] });
+    const { cert, key } = await issue(ca, [], { ...profileOf(ca, name, days), usedBy: ["client"] });
     Object.assign(files, under(folder, { [CA_CERT]: ca.cert, [CERT]: cert, [KEY]: key }));
   }
   createFiles(out, files);
@@ -116,7 +116,7 @@ export function client(names: readonly string[], options: Options): void {
  * The key stays, so that only one file changes, and a key that was encrypted since needs no
  * passphrase.
  */
-export function renew(args: readonly string[], options: Options): void {
+export async function renew(args: readonly string[], options: Options): Promise<void> {
   const { out, days } = parseOptions(options);
   const subjects = args.map(parseSubject).map(({ name: folder, hosts }) => {
     const isClient = folder.startsWith(`${CLIENTS}/`);
@@ -143,7 +143,7 @@ export function renew(args: readonly string[], options: Options): void {
       ...profileOf(ca, name, days),
       ...(isClient && { usedBy: ["client"] as const }),
     };
-    files[join(folder, CERT)] = certify(ca, hosts ?? hostsIn(old), profile, old.publicKey);
+    files[join(folder, CERT)] = await certify(ca, hosts ?? hostsIn(old), profile, old.publicKey);
   }
   replaceCertificates(out, files);
   for (const [name, cert] of Object.entries(files))

@@ -1,7 +1,6 @@
 /** The certificate files of `epoxy dev --tls`. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { createCa, issue } from "../secrets/x509.ts";
 
 /** The CA certificate, which clients must trust. */
 export function caFile(folder: string): string {
@@ -9,9 +8,10 @@ export function caFile(folder: string): string {
 }
 
 /** Creates a CA, and one certificate for all datacenters of this machine. */
-export function writeCertificates(folder: string, hosts: readonly string[]): void {
-  const ca = createCa("epoxy dev");
-  const { cert, key } = issue(ca, hosts);
+export async function writeCertificates(folder: string, hosts: readonly string[]): Promise<void> {
+  const { createCa, issue } = await import("../secrets/x509.ts");
+  const ca = await createCa("epoxy dev");
+  const { cert, key } = await issue(ca, hosts);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   writeFileSync(caFile(folder), ca.cert);
   writeFileSync(certFile(folder), cert);

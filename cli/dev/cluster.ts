@@ -209,7 +209,7 @@ async function start(run: Run): Promise<Supervised> {
   // Written only now: if a port was in use, there is no cluster that a later start could continue.
   writeState(layout.folder, run.state);
   const tlsFolder = layout.datacenters[0]?.tlsFolder ?? null;
-  if (tlsFolder !== null) writeCertificates(tlsFolder, [host, "localhost"]);
+  if (tlsFolder !== null) await writeCertificates(tlsFolder, [host, "localhost"]);
 
   const preferred = run.programs.temporal;
   const program =

@@ -43,13 +43,13 @@ export function newSecret(): string {
 }
 
 /** A new CA with its files, and the secrets that the datacenters share. */
-export function newCluster(): {
+export async function newCluster(): Promise<{
   readonly ca: FolderCa;
   readonly files: Files;
   readonly shared: Files;
-} {
+}> {
   // The random part tells the old CA from the new one during a rotation.
-  const ca: Ca = createCa(`Epoxy CA ${randomBytes(4).toString("hex")}`);
+  const ca: Ca = await createCa(`Epoxy CA ${randomBytes(4).toString("hex")}`);
   const passphrase = secretOf(CA_PASSPHRASE);
   const key =
     passphrase === null

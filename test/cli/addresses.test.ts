@@ -67,7 +67,10 @@ test("accepts a URL with a password, and never prints the password", async (t) =
 
 test("doctor reports an expired peer certificate", async (t) => {
   const dayMs = 86_400_000;
-  const old = issue(createCa("ours"), ["far.example"], { fromMs: Date.now() - 9 * dayMs, days: 8 });
+  const old = await issue(await createCa("ours"), ["far.example"], {
+    fromMs: Date.now() - 9 * dayMs,
+    days: 8,
+  });
   const peer = createServer(old).listen(0, "127.0.0.1");
   await once(peer, "listening");
   t.after(() => peer.close());

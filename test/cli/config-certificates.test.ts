@@ -6,8 +6,8 @@ import { createCa, issue } from "../../cli/secrets/x509.ts";
 import { configFolder, intermediateCa, loopback } from "../support/certificates.ts";
 import { runCli, spawnCli } from "./api-stub.ts";
 
-const issuing = intermediateCa(createCa("root"), "issuing");
-const { cert, key } = issue(issuing, loopback);
+const issuing = await intermediateCa(await createCa("root"), "issuing");
+const { cert, key } = await issue(issuing, loopback);
 
 test("config check warns of files that fail a handshake, and exits with 0 since a server starts with them", async (t) => {
   const paths = { peerTlsCert: "peer.pem", peerTlsKey: "peer.key", peerTlsCa: "ca.pem" };

@@ -23,10 +23,10 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { bytes, set } from "../support/virtual-cluster.ts";
 import { eventually, hangTimeoutMs, until } from "../support/wait.ts";
 
-function credentialsOf(name: string) {
-  const ca = createCa(name);
-  const server = issue(ca, loopback);
-  const client = issue(ca, [], { subject: "jobs", usedBy: ["client"] });
+async function credentialsOf(name: string) {
+  const ca = await createCa(name);
+  const server = await issue(ca, loopback);
+  const client = await issue(ca, [], { subject: "jobs", usedBy: ["client"] });
   const token = `the-${name}-write-token`;
   return {
     server: {
@@ -45,8 +45,8 @@ function credentialsOf(name: string) {
 }
 
 test("epoxy lock and epoxy watch outlast a rotation of their token, certificate and CA", async (t) => {
-  const old = credentialsOf("old");
-  const next = credentialsOf("new");
+  const old = await credentialsOf("old");
+  const next = await credentialsOf("new");
   const volume = followVolume(t, old.server);
   const files = secretVolume(t, old.client);
   const cluster = await formed(t, { datacenters: 1 });

@@ -10,9 +10,9 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
 test("doctor reports a refused reload with its file and cause", async (t) => {
-  const root = createCa("root");
-  const issuing = intermediateCa(root, "issuing");
-  const { cert, key } = issue(issuing, loopback);
+  const root = await createCa("root");
+  const issuing = await intermediateCa(root, "issuing");
+  const { cert, key } = await issue(issuing, loopback);
   const paths = { peerTlsCert: "peer.pem", peerTlsKey: "peer.key", peerTlsCa: "ca.pem" };
   const { config, write } = configFolder(t, paths, {
     "peer.pem": cert + issuing.cert,

@@ -158,8 +158,8 @@ test("every given address is probed and explained", async (t) => {
 });
 
 test("the local server is found from the settings, also with mutual TLS, and only a given address is verified", async (t) => {
-  const ca = createCa("test");
-  const { cert, key } = issue(ca, ["127.0.0.1"]);
+  const ca = await createCa("test");
+  const { cert, key } = await issue(ca, ["127.0.0.1"]);
   const { port } = await serve(t, {}, {}, { cert, key: new Secret(key), ca: ca.cert });
   const { config, folder } = configFolder(
     t,

@@ -1,6 +1,6 @@
 /** `epoxy secrets`: what it writes works, and it never damages what is there. */
 import assert from "node:assert/strict";
-import { X509Certificate } from "node:crypto";
+import { hash, X509Certificate } from "node:crypto";
 import {
   mkdirSync,
   mkdtempSync,
@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { createFiles } from "../../cli/secrets/folder.ts";
-import { createCa, DAY_MS } from "../../cli/secrets/x509.ts";
+import { createCa, DAY_MS, issue } from "../../cli/secrets/x509.ts";
 import { tryTlsHandshake } from "../../server/access/handshake.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { tlsFaults } from "../../server/settings/tls.ts";
@@ -189,7 +189,7 @@ test("an incomplete folder never gets a second CA or other secrets", async (t) =
   mkdirSync(join(out, "tokyo"));
   await refuses("generate tokyo=b", /tokyo exists, but has no tls.crt/);
   const key = read("ca.key");
-  writeFileSync(join(out, "ca.key"), createCa("other").key);
+  writeFileSync(join(out, "ca.key"), (await createCa("other")).key);
   await refuses("generate lima=c", /ca.key is not the key of/);
   rmSync(join(out, "ca.key"));
   await refuses("generate lima=c", /ca.key is missing/);
@@ -243,4 +243,12 @@ test("the CA's key can have a passphrase", async (t) => {
   await refuses("renew paris", /the key is encrypted: set EPOXY_CA_KEY_PASSPHRASE/);
   await refuses("renew paris", /cannot be decrypted/, { EPOXY_CA_KEY_PASSPHRASE: "wrong" });
   await succeeds("renew paris", env);
+});
+
+test("a certificate names its CA with the bytes that the CAs of earlier releases have", async () => {
+  const ca = await createCa("Epoxy CA 1");
+  const { raw } = new X509Certificate((await issue(ca, ["localhost"])).cert);
+  const utf8String = Buffer.from("\x0c\x0aEpoxy CA 1");
+  const keyId = hash("sha1", ca.publicKey.export({ type: "spki", format: "der" }), "buffer");
+  assert.deepEqual([raw.includes(utf8String), raw.includes(keyId)], [true, true]);
 });

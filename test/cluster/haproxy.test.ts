@@ -46,7 +46,7 @@ async function startCluster(t) {
     await Promise.all([temporal.teardown(), ...stores.map((store) => store.stop())]);
   });
 
-  const nextCa = createCa("next");
+  const nextCa = await createCa("next");
   const ca = readFileSync(secret("ca.crt"), "utf8") + nextCa.cert;
   const authorization = `Bearer ${readFileSync(secret("admin-token"), "utf8").trim()}`;
   const send = (url, method, path, options) =>
@@ -324,7 +324,7 @@ test("HAProxy with the shipped configuration", { skip: noHaproxy }, async (t) =>
     await reload();
     await untilServing();
 
-    const { cert, key } = issue(cluster.nextCa, ["127.0.0.1"], { subject: "datacenter" });
+    const { cert, key } = await issue(cluster.nextCa, ["127.0.0.1"], { subject: "datacenter" });
     deploy("tls.key", key);
     deploy("tls.crt", cert);
     await Promise.all([one, two, tokyo].map((server) => untilPresented(server, "paris")));

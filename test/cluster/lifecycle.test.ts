@@ -98,7 +98,7 @@ describe("three datacenters", () => {
     // A changed CA file is reloaded like any other change: the servers notice it, and stay
     // connected.
     const folder = join(running().folder, "tls");
-    writeCertificates(folder, ["127.0.0.1"]);
+    await writeCertificates(folder, ["127.0.0.1"]);
     await eventually(
       "each has a certificate of the new CA, and is ready",
       hangTimeoutMs,

@@ -17,7 +17,7 @@ import { set } from "../support/virtual-cluster.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 test("other machines are served only with both a token and TLS", async (t) => {
-  const { cert, key } = issue(createCa("ca"), loopback);
+  const { cert, key } = await issue(await createCa("ca"), loopback);
   const { folder } = configFolder(t, {}, { cert, key, token: adminToken });
   const flag = (name, file) => `--${name}=${join(folder, file)}`;
   for (const flags of [
@@ -37,15 +37,15 @@ test("other machines are served only with both a token and TLS", async (t) => {
 
 test("the gateway serves mutual TLS, reloads its certificate, and responds to blocked queries when it stops", async (t) => {
   const { places } = await servedCluster(t);
-  const first = createCa("first");
-  const second = createCa("second");
+  const first = await createCa("first");
+  const second = await createCa("second");
   const filesOf = ({ cert, key }) => ({
     "tls-cert": cert,
     "tls-key": key,
     "tls-ca": first.cert,
     "token-file": adminToken,
   });
-  const own = issue(first, loopback);
+  const own = await issue(first, loopback);
   const { folder, write } = configFolder(t, {}, filesOf(own));
   const address = `127.0.0.1:${await freePort()}`;
   const flags = [
@@ -84,7 +84,7 @@ test("the gateway serves mutual TLS, reloads its certificate, and responds to bl
   const isBlocked = (ca) => async () =>
     /^epoxy_consul_blocked_queries 1$/m.test((await get("/metrics", ca)).text);
   await eventually("the query blocks", hangTimeoutMs, isBlocked(first));
-  write(filesOf(issue(second, loopback)));
+  write(filesOf(await issue(second, loopback)));
   await eventually("the new certificate is served", hangTimeoutMs, isBlocked(second));
   child.kill("SIGTERM");
   assert.deepEqual(await blocked, { status: 404, index, text: "" });

@@ -29,17 +29,17 @@ const settingsFor = (name: string) => ({
 });
 
 before(async () => {
-  const issuer = createCa("database");
+  const issuer = await createCa("database");
   for (const name of ["a+b", "c d", "sockets"]) mkdirSync(file(name));
   for (const name of ["ca.pem", "a+b/ca.pem", "c d/ca.pem"])
     writeFileSync(file(name), issuer.cert, { mode: 0o644 });
-  writeFileSync(wrongCa, createCa("other").cert);
+  writeFileSync(wrongCa, (await createCa("other")).cert);
   for (const [name, host] of Object.entries({
     address: "127.0.0.1",
     localhost: "localhost",
     client: "epoxy",
   })) {
-    const { cert, key } = issue(issuer, [host]);
+    const { cert, key } = await issue(issuer, [host]);
     for (const [path, text] of [
       [file(`${name}.pem`), cert],
       [file(`${name}-key.pem`), key],

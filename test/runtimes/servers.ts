@@ -20,8 +20,8 @@ export type Servers = {
 export async function startServers(): Promise<{ servers: Servers; stop(): Promise<void> }> {
   const cluster = await startCluster({ datacenters: 1 });
   const { url } = cluster.api(1);
-  const ca = createCa("runtimes");
-  const secure = createTlsServer(issue(ca, ["localhost"]), (socket) =>
+  const ca = await createCa("runtimes");
+  const secure = createTlsServer(await issue(ca, ["localhost"]), (socket) =>
     pipeline(socket, connect(Number(new URL(url).port), "127.0.0.1"), socket, () => {}),
   ).listen(0, "localhost");
   const broken = createServer((socket) =>

@@ -15,11 +15,11 @@ import { useSteadyTimeouts } from "../support/steady-server.ts";
 import { fakeDeps } from "./fake-replica.ts";
 import { health, pair, postsDuring, small, two, untilStreamed } from "./peer-pair.ts";
 
-const oldCa = createCa("old");
-const newCa = createCa("new");
+const oldCa = await createCa("old");
+const newCa = await createCa("new");
 const bothCas = oldCa.cert + newCa.cert;
-const ofOld = issue(oldCa, loopback);
-const ofNew = issue(newCa, loopback);
+const ofOld = await issue(oldCa, loopback);
+const ofNew = await issue(newCa, loopback);
 const tlsOf = ({ cert, key }: Issued, ca: string): Tls => ({ cert, key: new Secret(key), ca });
 const options = { timeoutMs: 60_000 };
 
@@ -51,15 +51,17 @@ function statusOn(socket: TLSSocket): Promise<string> {
 
 test("the API closes the keep-alive connections of a removed CA's clients", async (t) => {
   const { tls, open } = await serve(t);
-  const chains = [oldCa, newCa].map((root) => {
-    const issuing = intermediateCa(root, `${root.name} issuing`);
-    const { cert, key } = issue(issuing, loopback);
-    return { cert: cert + issuing.cert, key };
-  });
+  const chains = await Promise.all(
+    [oldCa, newCa].map(async (root) => {
+      const issuing = await intermediateCa(root, `${root.name} issuing`);
+      const { cert, key } = await issue(issuing, loopback);
+      return { cert: cert + issuing.cert, key };
+    }),
+  );
   const sockets = [ofOld, chains[0], ofNew, chains[1]].map(open);
   const statuses = () => Promise.all(sockets.map(statusOn));
   assert.deepEqual(await statuses(), ["200", "200", "200", "200"]);
-  tls.set(tlsOf(issue(newCa, loopback), bothCas + createCa("third").cert));
+  tls.set(tlsOf(await issue(newCa, loopback), bothCas + (await createCa("third")).cert));
   assert.deepEqual(await statuses(), ["200", "200", "200", "200"]);
   tls.set(tlsOf(ofNew, newCa.cert));
   assert.deepEqual(await statuses(), ["closed", "closed", "200", "200"]);

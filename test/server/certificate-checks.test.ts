@@ -21,15 +21,15 @@ import {
 import { steadyClock } from "../support/steady-clock.ts";
 import { health, pair, two } from "./peer-pair.ts";
 
-const root = createCa("root");
-const other = createCa("other");
-const upper = intermediateCa(root, "upper");
-const lower = intermediateCa(upper, "lower");
-const outdated = intermediateCa(root, "outdated", expired);
-const leaf = issue(upper, loopback);
+const root = await createCa("root");
+const other = await createCa("other");
+const upper = await intermediateCa(root, "upper");
+const lower = await intermediateCa(upper, "lower");
+const outdated = await intermediateCa(root, "outdated", expired);
+const leaf = await issue(upper, loopback);
 const good = { cert: leaf.cert + upper.cert, key: leaf.key, ca: root.cert };
-const from = (issuer: Ca, chain = "", wanted: Parameters<typeof issue>[2] = {}) => {
-  const { cert, key } = issue(issuer, loopback, wanted);
+const from = async (issuer: Ca, chain = "", wanted: Parameters<typeof issue>[2] = {}) => {
+  const { cert, key } = await issue(issuer, loopback, wanted);
   return { cert: cert + chain, key };
 };
 const peerFlags = { peerTlsCert: "cert", peerTlsKey: "key", peerTlsCa: "ca" };
@@ -64,11 +64,11 @@ async function connects(t: TestContext, { peerTls }: Settings): Promise<boolean>
   );
 }
 
-describe("files that connect cause no warning", () => {
-  const selfSigned = issue({ ...other, name: "self" }, loopback, { subject: "self" }, other);
+describe("files that connect cause no warning", async () => {
+  const selfSigned = await issue({ ...other, name: "self" }, loopback, { subject: "self" }, other);
   const cases: [string, Files][] = [
     ["a chain up to the root", {}],
-    ["intermediate CAs in the wrong order", from(lower, upper.cert + lower.cert)],
+    ["intermediate CAs in the wrong order", await from(lower, upper.cert + lower.cert)],
     ["the intermediate CA in the CA file", { cert: leaf.cert, ca: upper.cert + root.cert }],
     [
       "a bundle with another root and an expired CA",
@@ -85,7 +85,7 @@ describe("files that connect cause no warning", () => {
     });
 });
 
-describe("files that load but cannot connect start with one warning", () => {
+describe("files that load but cannot connect start with one warning", async () => {
   const cases: [string, Files, RegExp][] = [
     [
       "only the intermediate CA",
@@ -99,32 +99,32 @@ describe("files that load but cannot connect start with one warning", () => {
     ],
     [
       "another CA",
-      from(other),
+      await from(other),
       /^.*is not signed by a CA in peer-tls-ca ca: its issuer is "CN=other".*$/,
     ],
     [
       "an expired intermediate CA",
-      from(outdated, outdated.cert),
+      await from(outdated, outdated.cert),
       /^the intermediate CA "CN=outdated" in peer-tls-cert cert has expired.*$/,
     ],
     [
       "an expired CA in the CA file",
-      { ...from(outdated), ca: outdated.cert + root.cert },
+      { ...(await from(outdated)), ca: outdated.cert + root.cert },
       /^.*"CN=outdated" in peer-tls-ca ca has expired.*$/,
     ],
     [
       "an expired certificate",
-      from(root, "", expired),
+      await from(root, "", expired),
       /^the certificate of peer-tls-cert cert has expired on .*: renew it$/,
     ],
     [
       "only clientAuth",
-      from(root, "", { usedBy: ["client"] }),
+      await from(root, "", { usedBy: ["client"] }),
       /^.*cert is not valid for server authentication: .* serverAuth.*$/,
     ],
     [
       "only serverAuth",
-      from(root, "", { usedBy: ["server"] }),
+      await from(root, "", { usedBy: ["server"] }),
       /^.*cert is not valid for client authentication: .* clientAuth.*$/,
     ],
     [
@@ -141,18 +141,18 @@ describe("files that load but cannot connect start with one warning", () => {
     });
 });
 
-describe("the API's certificate needs no known CA", () => {
+describe("the API's certificate needs no known CA", async () => {
   const cases: [string, Files, RegExp][] = [
     ["a chain of a private CA", {}, /^$/],
-    ["only serverAuth", from(other, "", { usedBy: ["server"] }), /^$/],
+    ["only serverAuth", await from(other, "", { usedBy: ["server"] }), /^$/],
     [
       "only clientAuth",
-      from(other, "", { usedBy: ["client"] }),
+      await from(other, "", { usedBy: ["client"] }),
       /api-tls-cert cert is not valid for server authentication/,
     ],
     [
       "an expired intermediate CA",
-      from(outdated, outdated.cert),
+      await from(outdated, outdated.cert),
       /"CN=outdated" in api-tls-cert cert has expired/,
     ],
   ];
@@ -160,12 +160,12 @@ describe("the API's certificate needs no known CA", () => {
     test(what, async () => assert.match(await warningsOf(load(files, apiFlags)), warning));
 });
 
-describe("files that no listener can load are a settings error", () => {
+describe("files that no listener can load are a settings error", async () => {
   const key = createPrivateKey(leaf.key);
   const encrypted = (type: "pkcs8" | "sec1") =>
     key.export({ type, format: "pem", cipher: "aes-256-cbc", passphrase: "a passphrase" });
   const glued = { cert: leaf.cert.trim() + upper.cert };
-  const small = issue(root, loopback, {}, generateKeyPairSync("rsa", { modulusLength: 512 }));
+  const small = await issue(root, loopback, {}, generateKeyPairSync("rsa", { modulusLength: 512 }));
   const cases: [string, Files, RegExp][] = [
     [
       "a chain without a line break",
@@ -191,23 +191,19 @@ describe("files that no listener can load are a settings error", () => {
     [
       "a DER certificate",
       { cert: new X509Certificate(leaf.cert).raw },
-      /^peer-tls-cert cert: it is in DER format.*openssl x509 -inform der/,
+      /^peer-tls-cert cert: it is not PEM text.*openssl x509 -inform der/,
     ],
-    [
-      "a DER CA",
-      { ca: new X509Certificate(root.cert).raw },
-      /^peer-tls-ca ca: it is in DER format/,
-    ],
+    ["a DER CA", { ca: new X509Certificate(root.cert).raw }, /^peer-tls-ca ca: it is not PEM text/],
     [
       "a DER key",
       { key: key.export({ type: "sec1", format: "der" }) },
-      /^peer-tls-key key: it is in DER format.*openssl pkey/,
+      /^peer-tls-key key: it is not PEM text.*openssl pkey/,
     ],
     // Node cannot write PKCS #12. This is how such a file begins.
     [
       "PKCS #12",
       { cert: Buffer.from("3082041a020103308203d006092a864886f70d010701", "hex") },
-      /it is in PKCS #12 format.*openssl pkcs12/,
+      /it is not PEM text.*openssl pkcs12/,
     ],
   ];
   for (const [what, files, message] of cases)

@@ -18,12 +18,12 @@ import { followVolume, secretVolume } from "../support/secret-volume.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { fakeDeps } from "./fake-replica.ts";
 
-const serverCa = createCa("servers");
-const clientCa = createCa("clients");
-const otherCa = createCa("others");
-const server = issue(serverCa, loopback, { usedBy: ["server"] });
+const serverCa = await createCa("servers");
+const clientCa = await createCa("clients");
+const otherCa = await createCa("others");
+const server = await issue(serverCa, loopback, { usedBy: ["server"] });
 const asClient = { subject: "orders", usedBy: ["client"] } as const;
-const own = issue(clientCa, [], asClient);
+const own = await issue(clientCa, [], asClient);
 const passphrase = "a passphrase";
 const encrypted = createPrivateKey(own.key)
   .export({ type: "pkcs8", format: "pem", cipher: "aes-256-cbc", passphrase })
@@ -74,9 +74,9 @@ for (const [port, build] of Object.entries({
         path,
       );
     const refusals = {
-      UNABLE_TO_VERIFY_LEAF_SIGNATURE: issue(otherCa, [], asClient),
-      CERT_HAS_EXPIRED: issue(clientCa, [], { ...asClient, ...expired }),
-      INVALID_PURPOSE: issue(clientCa, loopback, { usedBy: ["server"] }),
+      UNABLE_TO_VERIFY_LEAF_SIGNATURE: await issue(otherCa, [], asClient),
+      CERT_HAS_EXPIRED: await issue(clientCa, [], { ...asClient, ...expired }),
+      INVALID_PURPOSE: await issue(clientCa, loopback, { usedBy: ["server"] }),
     };
     for (const [code, certificate] of Object.entries(refusals))
       assert.match(
@@ -107,14 +107,19 @@ test("a probe does not make its connection trusted", async (t) => {
 
 test("the clients' CA is rotated by reloads, and a file that would lock every client out is refused", async (t) => {
   const { url, reload } = await serve(t);
-  const next = issue(otherCa, [], asClient);
+  const next = await issue(otherCa, [], asClient);
   const statuses = () =>
     Promise.all([own, next].map(async (each) => (await send(`${url}/metrics`, each)).slice(0, 3)));
-  const outdated = issue(otherCa, [], { subject: otherCa.name, isCa: true, ...expired }, otherCa);
+  const outdated = await issue(
+    otherCa,
+    [],
+    { subject: otherCa.name, isCa: true, ...expired },
+    otherCa,
+  );
   const broken: [string, RegExp][] = [
     ["", /api-tls-ca .* has no certificate/],
     [
-      intermediateCa(clientCa, "issuing").cert,
+      (await intermediateCa(clientCa, "issuing")).cert,
       /api-tls-ca .* has no root CA: add the root CA "CN=clients"/,
     ],
     [outdated.cert, /the root CA "CN=others" in api-tls-ca .* has expired/],

@@ -18,7 +18,7 @@ import { followVolume } from "../support/secret-volume.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { fakeReplica, silentLog as log } from "./fake-replica.ts";
 
-const ca = createCa("ca");
+const ca = await createCa("ca");
 const clientFiles = (subject: string, validity = {}) =>
   issue(ca, [], { subject, usedBy: ["client"], ...validity });
 
@@ -55,7 +55,7 @@ function followTemporal(t, first, { address = "127.0.0.1:1", pollMs = 3_600_000 
  */
 async function recordingTemporal(t) {
   const seen = new Set<string>();
-  const tls = { ...issue(ca, loopback), ca: ca.cert, requestCert: true };
+  const tls = { ...(await issue(ca, loopback)), ca: ca.cert, requestCert: true };
   const server = createSecureServer(tls).on("stream", (stream, headers) => {
     const { subject } = stream.session.socket.getPeerCertificate();
     seen.add(`${headers[":path"].split("/").at(-1)} ${subject.CN}`);
@@ -77,12 +77,12 @@ async function recordingTemporal(t) {
 
 test("a server presents its renewed certificate to Temporal, and a call in flight completes", async (t) => {
   const { seen, address } = await recordingTemporal(t);
-  const { settings, reload } = followTemporal(t, clientFiles("first"), { address });
+  const { settings, reload } = followTemporal(t, await clientFiles("first"), { address });
   const temporal = createTemporal({ settings, self: () => 1, clusterId: () => "c", log });
   t.after(temporal.close);
   // It makes several calls, one after the other.
   const inFlight = temporal.ensureWorkflows({ self: 1, members: { coordinator: 2, removed: [3] } });
-  assert.deepEqual(await reload(clientFiles("second")), []);
+  assert.deepEqual(await reload(await clientFiles("second")), []);
   await Promise.all([inFlight, temporal.workflows.abortLearning({ learnId: "a" })]);
   assert.ok(seen.has("TerminateWorkflowExecution first"), [...seen].join());
   assert.ok(seen.has("SignalWorkflowExecution second"), [...seen].join());
@@ -91,7 +91,10 @@ test("a server presents its renewed certificate to Temporal, and a call in fligh
 test("a worker presents its renewed certificate to Temporal without a signal", async (t) => {
   const { startWorker } = await import("../../server/temporal/worker.ts");
   const { seen, address } = await recordingTemporal(t);
-  const { settings, write } = followTemporal(t, clientFiles("first"), { address, pollMs: 20 });
+  const { settings, write } = followTemporal(t, await clientFiles("first"), {
+    address,
+    pollMs: 20,
+  });
   const stop = new AbortController();
   const deps = { settings, replica: fakeReplica(), log, shutdownGraceMs: hangTimeoutMs };
   const worker = startWorker({ ...deps, signal: stop.signal });
@@ -101,7 +104,7 @@ test("a worker presents its renewed certificate to Temporal without a signal", a
     );
   try {
     await polls("first");
-    write(clientFiles("second"));
+    write(await clientFiles("second"));
     await polls("second");
   } finally {
     stop.abort();
@@ -110,17 +113,17 @@ test("a worker presents its renewed certificate to Temporal without a signal", a
 });
 
 test("unusable TLS files for Temporal are refused, and the metrics show the certificate in use", async (t) => {
-  const { live, reload } = followTemporal(t, clientFiles("first", { days: 10 }));
+  const { live, reload } = followTemporal(t, await clientFiles("first", { days: 10 }));
   const daysLeft = () =>
     temporalValidity(live.temporalTls.now()).map(({ certificate, notAfterMs }) => [
       certificate,
       Math.round((notAfterMs - Date.now()) / 86_400_000),
     ]);
-  const renewed = clientFiles("second", { days: 20 });
+  const renewed = await clientFiles("second", { days: 20 });
   for (const [files, reason] of [
     [{ cert: renewed.cert }, /refused: .*Temporal.*the key is not/],
     [{ cert: "" }, /no certificate in PEM form/],
-    [clientFiles("old", expired), /has expired/],
+    [await clientFiles("old", expired), /has expired/],
     [{ ...renewed, ca: "" }, /the CA file has no certificate/],
   ]) {
     assert.match((await reload(files)).join(), reason);
@@ -131,10 +134,10 @@ test("unusable TLS files for Temporal are refused, and the metrics show the cert
 });
 
 test("a process starts with an expired certificate for Temporal, which blocks no reload", async (t) => {
-  const { live, reload } = followTemporal(t, clientFiles("old", expired));
+  const { live, reload } = followTemporal(t, await clientFiles("old", expired));
   assert.ok(temporalValidity(live.temporalTls.now())[0].notAfterMs < Date.now());
   assert.deepEqual(await reload({}), []);
-  assert.deepEqual(await reload(clientFiles("new")), []);
+  assert.deepEqual(await reload(await clientFiles("new")), []);
   assert.equal(live.temporalTls.now().fault, null);
 });
 

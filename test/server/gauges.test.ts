@@ -227,10 +227,10 @@ test("storeCapacity takes the usual units, and refuses anything else", () => {
 });
 
 test("of each certificate file, the first certificate to expire is reported, and a reload replaces it", async () => {
-  const root = createCa("root");
-  const intermediate = intermediateCa(root, "intermediate", { days: 10 });
-  const leaf = issue(intermediate, ["localhost"]);
-  const renewed = issue(root, ["localhost"], { days: 30 });
+  const root = await createCa("root");
+  const intermediate = await intermediateCa(root, "intermediate", { days: 10 });
+  const leaf = await issue(intermediate, ["localhost"]);
+  const renewed = await issue(root, ["localhost"], { days: 30 });
   let tls = { cert: leaf.cert + intermediate.cert, key: new Secret(leaf.key), ca: root.cert };
   const scrape = scraper(fakeReport, {
     certificates: () => [...validityOf("api", null), ...validityOf("peer", tls)],

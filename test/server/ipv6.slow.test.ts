@@ -24,8 +24,8 @@ test("a server on [::] serves clients on both families, and peers on IPv6", {
   skip: !hasIpv6 && "no IPv6 loopback",
 }, async (t) => {
   useSteadySystemClock(t);
-  const ca = createCa("test");
-  const { cert, key } = issue(ca, ["::1", "127.0.0.1"]);
+  const ca = await createCa("test");
+  const { cert, key } = await issue(ca, ["::1", "127.0.0.1"]);
   const { folder } = configFolder(t, {}, { ca: ca.cert, cert, key });
   const [redis, [api, peer, temporal]] = await Promise.all([startRedis(), freePorts(3)]);
   const token = crypto.randomUUID();

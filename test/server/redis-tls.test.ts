@@ -19,8 +19,8 @@ import { freePort } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "epoxy-redis-tls-"));
+await writeCertificates(folder, ["localhost"]);
 after(() => rmSync(folder, { recursive: true, force: true }));
-writeCertificates(folder, ["localhost"]);
 const { "peer-tls-cert": cert, "peer-tls-key": key, "peer-tls-ca": ca } = tlsSettings(folder);
 
 /** In a child process, because Node reads NODE_EXTRA_CA_CERTS only when it starts. */

@@ -22,14 +22,14 @@ import { useSteadyTimeouts } from "../support/steady-server.ts";
 import { fakeApp } from "./fake-replica.ts";
 import { health, pair, two } from "./peer-pair.ts";
 
-const root = createCa("root");
-const newRoot = createCa("new root");
-const issuing = intermediateCa(root, "issuing");
-const leafOf = (issuer: Ca, wanted = {}) => {
-  const { cert, key } = issue(issuer, loopback, wanted);
+const root = await createCa("root");
+const newRoot = await createCa("new root");
+const issuing = await intermediateCa(root, "issuing");
+const leafOf = async (issuer: Ca, wanted = {}) => {
+  const { cert, key } = await issue(issuer, loopback, wanted);
   return { "peer.pem": cert + (issuer === issuing ? issuing.cert : ""), "peer.key": key };
 };
-const working = { ...leafOf(issuing), "ca.pem": root.cert };
+const working = { ...(await leafOf(issuing)), "ca.pem": root.cert };
 const mutual = { peerTlsCert: "peer.pem", peerTlsKey: "peer.key", peerTlsCa: "ca.pem" };
 const tokensOf = (token: string) => ({ tokens: [{ scope: "admin", token }] });
 const oldToken = "the-token-at-startup";
@@ -70,8 +70,8 @@ const broken: [string, Files, RegExp][] = [
     { "ca.pem": issuing.cert },
     /ca\.pem has the intermediate CA .* without its root/,
   ],
-  ["a certificate of an untrusted CA", leafOf(newRoot), /is not signed by a CA in/],
-  ["an expired certificate", leafOf(root, expired), /peer\.pem has expired/],
+  ["a certificate of an untrusted CA", await leafOf(newRoot), /is not signed by a CA in/],
+  ["an expired certificate", await leafOf(root, expired), /peer\.pem has expired/],
   [
     "a glued chain",
     { "peer.pem": working["peer.pem"].replace("-\n-", "--") },
@@ -107,7 +107,7 @@ test("a process starts with files that fail the handshake test, warns, and can s
   );
   assert.match((await server.now.settingsProblems()).join(), /is not signed by a CA in/);
   assert.match(server.logged("warn"), /is not signed by a CA in/);
-  const renewed = leafOf(issuing);
+  const renewed = await leafOf(issuing);
   server.write(renewed);
   server.configure({ ...mutual, ...tokensOf(newToken) });
   await server.hangUp();
@@ -122,7 +122,7 @@ test("datacenters connect in both directions at every step of the CA rotation in
   const b = start(t, mutual, working);
   const steps: Files[] = [
     { "ca.pem": root.cert + newRoot.cert },
-    leafOf(newRoot),
+    await leafOf(newRoot),
     { "ca.pem": newRoot.cert },
   ];
   for (const step of steps)
@@ -149,7 +149,7 @@ test("files that the config file names later are followed, even if they are writ
   const server = start(t, mutual, working, 5);
   server.configure({ ...mutual, peerTlsCert: "moved.pem", peerTlsKey: "moved.key" });
   await until("the missing files are reported", () => server.logged("error").includes("moved.pem"));
-  for (const { cert, key } of [issue(root, loopback), issue(root, loopback)]) {
+  for (const { cert, key } of [await issue(root, loopback), await issue(root, loopback)]) {
     server.write({ "moved.pem": cert, "moved.key": key });
     await until("the certificate is in use", () => server.now.peerTls.now()?.cert === cert);
   }

@@ -18,7 +18,7 @@ import { fakeApp, silentLog } from "./fake-replica.ts";
 
 const oldToken = "hidden-token-at-startup";
 const newToken = "hidden-token-after-it";
-const { cert, key } = issue(createCa("root"), loopback);
+const { cert, key } = await issue(await createCa("root"), loopback);
 const encrypted = (passphrase: string, type: "pkcs8" | "sec1" = "pkcs8") =>
   createPrivateKey(key)
     .export({ type, format: "pem", cipher: "aes-256-cbc", passphrase })
@@ -328,7 +328,7 @@ describe("an update of a Secret volume", () => {
 
   test("applies a key with its new passphrase, and keeps the old key while they do not match", async (t) => {
     const { live, reload } = followVolume(t, { ...everySecret, ...tlsFiles });
-    const next = issue(createCa("next"), loopback);
+    const next = await issue(await createCa("next"), loopback);
     const locked = createPrivateKey(next.key).export({
       type: "pkcs8",
       format: "pem",

@@ -28,10 +28,10 @@ import { steadyClock } from "../support/steady-clock.ts";
 import { fakeDeps } from "./fake-replica.ts";
 import { header, health, kvGet, large, pair, secret, two } from "./peer-pair.ts";
 
-const ours = createCa("ours");
-const others = createCa("others");
+const ours = await createCa("ours");
+const others = await createCa("others");
 const here = ["127.0.0.1", "localhost"];
-const own = issue(ours, here);
+const own = await issue(ours, here);
 const tlsOf = ({ cert, key }: Issued, ca: string | null = ours.cert): Tls => ({
   cert,
   key: new Secret(key),
@@ -52,7 +52,7 @@ async function reasonOf(t: TestContext, there: Tls, client: Tls | "none"): Promi
   );
 }
 
-describe("between datacenters", () => {
+describe("between datacenters", async () => {
   test("messages and their streams are encrypted, whatever their size", async (t) => {
     const tls = live(tlsOf(own));
     const secrets = [secret];
@@ -79,7 +79,7 @@ describe("between datacenters", () => {
     [
       "both have a certificate of one CA",
       tlsOf(own),
-      tlsOf(issue(ours, ["far.example"])),
+      tlsOf(await issue(ours, ["far.example"])),
       /^healthOk$/,
     ],
     ["the client has none, and none is needed", tlsOf(own, null), "none", /^healthOk$/],
@@ -87,24 +87,24 @@ describe("between datacenters", () => {
     [
       "the client has one of another CA",
       tlsOf(own),
-      tlsOf(issue(others, here)),
+      tlsOf(await issue(others, here)),
       /refused: the client's certificate is refused/,
     ],
     [
       "it has one of another CA",
-      tlsOf(issue(others, here), null),
+      tlsOf(await issue(others, here), null),
       tlsOf(own),
       /CA of its certificate is not trusted here/,
     ],
     [
       "it has one for another name",
-      tlsOf(issue(ours, ["far.example"])),
+      tlsOf(await issue(ours, ["far.example"])),
       tlsOf(own),
       /for other names/,
     ],
     [
       "it has an expired one",
-      tlsOf(issue(ours, here, { fromMs: Date.now() - 9 * dayMs, days: 8 })),
+      tlsOf(await issue(ours, here, { fromMs: Date.now() - 9 * dayMs, days: 8 })),
       tlsOf(own),
       /expired/,
     ],
@@ -197,7 +197,7 @@ test("no request of a client with a rejected certificate is handled, and its con
     "for an unknown path": "GET /nothing HTTP/1.1\r\nhost: localhost\r\n\r\n",
     "for a malformed URL": "GET /%zz HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n",
   };
-  for (const certificate of [{}, issue(others, here)])
+  for (const certificate of [{}, await issue(others, here)])
     for (const [what, text] of Object.entries(requests))
       assert.deepEqual(
         (await exchange(port, text, certificate)).match(/HTTP\/1.1 \d+/g),
@@ -219,7 +219,7 @@ test("a new certificate applies to the next connection", async (t) => {
   const tls = live<Tls | null>(tlsOf(own, null));
   const { port } = await serve(t, tls);
   assert.equal((await send(port, {})).status, 200);
-  tls.set(tlsOf(issue(others, here), null));
+  tls.set(tlsOf(await issue(others, here), null));
   await assert.rejects(send(port, {}), /certificate/);
   assert.equal((await send(port, { ca: others.cert })).status, 200);
 });
@@ -231,7 +231,7 @@ test("a new CA applies to the next connection, even if that resumes a session", 
   assert.equal(status, 200);
   tls.set(tlsOf(own, others.cert));
   assert.equal((await send(port, { ...own, session })).status, 401);
-  assert.equal((await send(port, issue(others, here))).status, 200);
+  assert.equal((await send(port, await issue(others, here))).status, 200);
 });
 
 test("a worker serves its metrics over TLS", async (t) => {
@@ -281,7 +281,7 @@ describe("plain HTTP on a TLS port", () => {
   });
 });
 
-describe("the settings say what is wrong with a certificate", () => {
+describe("the settings say what is wrong with a certificate", async () => {
   const files = (change: Record<string, string> = {}): Record<string, string> => ({
     cert: own.cert,
     key: own.key,
@@ -300,30 +300,30 @@ describe("the settings say what is wrong with a certificate", () => {
       return (error as ConfigError).problems.join();
     }
   };
-  const issued = (...given: Parameters<typeof issue>) => {
-    const { cert, key } = issue(...given);
+  const issued = async (...given: Parameters<typeof issue>) => {
+    const { cert, key } = await issue(...given);
     return files({ cert, key });
   };
   const cases: [string, Record<string, string>, RegExp, Record<string, string>?][] = [
     ["nothing", files(), /^$/],
     [
       "expired",
-      issued(ours, here, { fromMs: Date.now() - 9 * dayMs, days: 8 }),
+      await issued(ours, here, { fromMs: Date.now() - 9 * dayMs, days: 8 }),
       /^the certificate of peer-tls-cert cert has expired on \d{4}-\d\d-\d\d: renew it$/,
     ],
     [
       "not valid yet",
-      issued(ours, here, { fromMs: Date.now() + 9 * dayMs }),
+      await issued(ours, here, { fromMs: Date.now() + 9 * dayMs }),
       /is not valid before .*: check the clock/,
     ],
     [
       "another name",
-      issued(ours, ["far.example"]),
+      await issued(ours, ["far.example"]),
       /is for DNS:far.example, and not for 127.0.0.1: renew it with this name, or change the URL$/,
     ],
     [
       "the key of another one",
-      files({ key: issue(ours, here).key }),
+      files({ key: (await issue(ours, here)).key }),
       /^peer-tls-key key: the key does not fit the certificate/,
     ],
     [

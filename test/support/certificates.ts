@@ -9,12 +9,12 @@ import { type Ca, issue } from "../../cli/secrets/x509.ts";
 export const loopback = ["127.0.0.1", "localhost"];
 export const expired = { fromMs: Date.now() - 9 * 86_400_000, days: 8 };
 
-export function intermediateCa(
+export async function intermediateCa(
   parent: Ca,
   name: string,
   validity: Partial<typeof expired> = {},
-): Ca {
-  const { cert, key } = issue(parent, [], { subject: name, isCa: true, ...validity });
+): Promise<Ca> {
+  const { cert, key } = await issue(parent, [], { subject: name, isCa: true, ...validity });
   return { name, cert, key, privateKey: createPrivateKey(key), publicKey: createPublicKey(key) };
 }
 

@@ -71,10 +71,10 @@ export function testIssuer(alg: "ES256" | "RS256" = "ES256") {
  * with `ca`. Replace `respond` to rotate the keys, or to simulate an outage.
  */
 export async function serveJwks(t: { after(stop: () => void): void }, jwks: object) {
-  const ca = createCa("issuer CA");
+  const ca = await createCa("issuer CA");
   const respond: RequestListener = (_request, response) => response.end(JSON.stringify(jwks));
   const served = { url: "", ca: ca.cert, fetches: 0, respond };
-  const server = createServer(issue(ca, loopback), (request, response) => {
+  const server = createServer(await issue(ca, loopback), (request, response) => {
     served.fetches++;
     served.respond(request, response);
   });

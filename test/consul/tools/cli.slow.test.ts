@@ -44,8 +44,8 @@ test("the guide's session of 24 hours is created", needs(), async (t) => {
 
 test("the guide's variables reach a gateway with TLS", options, async (t) => {
   const { paste, write } = createShell(t);
-  const ca = createCa("ca");
-  const { cert, key } = issue(ca, loopback);
+  const ca = await createCa("ca");
+  const { cert, key } = await issue(ca, loopback);
   const [address] = await startGateways(t, { tls: live({ cert, key: new Secret(key), ca: null }) });
   write("ca.crt", ca.cert);
   write("app-token", tokenOf("CLI"));

@@ -280,8 +280,8 @@ describe("the client contract", {
   });
 
   test("at a server that requires TLS, a client certificate and a token", async (t) => {
-    const ca = createCa("private");
-    const [server, client] = [issue(ca, loopback), issue(ca, ["a-client"])];
+    const ca = await createCa("private");
+    const [server, client] = [await issue(ca, loopback), await issue(ca, ["a-client"])];
     const [admin, old, next, limited] = ["admin", "old", "next", "limited"].map(
       (name) => `the-secret-of-the-${name}-token`,
     );
