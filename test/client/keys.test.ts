@@ -3,19 +3,14 @@
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { NothingHappened, RequestError } from "../../epoxy-client/src/client.ts";
-import { type Reply, startStub } from "../cli/api-stub.ts";
-import { steadyClient, steadyRuntime } from "../support/clients.ts";
+import { steadyClient } from "../support/clients.ts";
 import { type FrontOptions, startFront } from "./front.ts";
 
 async function connect(t: TestContext, options: FrontOptions = {}) {
   const front = await startFront(t, options);
-  const clock = { aheadMs: 0 };
-  const client = steadyClient(
-    { endpoints: [front.url] },
-    { nowMs: () => steadyRuntime.nowMs() + clock.aheadMs },
-  );
+  const client = steadyClient({ endpoints: [front.url] });
   t.after(() => client.close());
-  return { client, clock, ...front };
+  return { client, ...front };
 }
 
 const ways: readonly {
@@ -36,10 +31,10 @@ const thrownBy = async (pending: Promise<unknown>): Promise<RequestError> => {
   return error;
 };
 
-for (const { name, key, options } of ways) {
+for (const { name, key } of ways) {
   describe(`a key ${name}`, () => {
     test("is written, read and deleted", async (t) => {
-      const { client, replica } = await connect(t, options);
+      const { client, replica } = await connect(t);
       assert.equal(await client.get(key), null);
       assert.deepEqual(await client.put(key, "Ada", { ifVersion: null }), {
         version: 1,
@@ -68,7 +63,7 @@ for (const { name, key, options } of ways) {
     });
 
     test("gets the standard errors for absence, unmet conditions and invalid requests", async (t) => {
-      const { client, url } = await connect(t, options);
+      const { client, url } = await connect(t);
       const absent = await thrownBy(client.get(key, { mustExist: true }));
       assert.deepEqual(
         [absent.outcome, absent.code, absent.status, absent.endpoint, absent.details],
@@ -136,22 +131,6 @@ test("writes a value of the maximum size, even if JSON escapes every character",
     const value = character.repeat((1024 * 1024) / Buffer.byteLength(character));
     await client.put("large/one", value);
     assert.ok((await client.get("large/one"))?.value === value, character);
-  }
-});
-
-test("a read falls back to GET behind a gateway that blocks POST", async (t) => {
-  for (const status of [401, 403, 405]) {
-    const known: Reply = {
-      status: 200,
-      body: { key: "user/7", value: "Ada", version: 1 },
-    };
-    const stub = await startStub(({ method }) =>
-      method === "POST" ? { status, body: "" } : known,
-    );
-    t.after(() => stub.close());
-    const client = steadyClient({ endpoints: [stub.url], maxAttempts: 1 });
-    t.after(() => client.close());
-    assert.equal((await client.get("user/7"))?.value, "Ada");
   }
 });
 

@@ -98,7 +98,7 @@ test("a partitioned holder's lease becomes invalid before its keys are deleted, 
   assert.deepEqual([first.isValid(), first.signal.aborted, second.isValid()], [false, true, true]);
   assert.ok(passedMs > 2_900 && passedMs < 8_000, `after ${passedMs} ms`);
   assert.ok(second.token > first.token, `${first.token}, then ${second.token}`);
-  await second.revoke();
+  await second.release();
   await until("the observer has seen every change", () => leaders.length >= 4);
   watching.abort();
   await following;

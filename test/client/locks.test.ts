@@ -133,7 +133,7 @@ describe("a holder", () => {
       const client = createClient({ endpoints: ["${places[0].apiUrl}"], token: "${adminToken}", timeoutMs: 60000 });
       const options = { ttlMs: 3600000, keepProcessAlive: true };
       const untilEnded = async (handle) => {
-        setTimeout(() => handle.release(), 100).unref();
+        setTimeout(handle.release ?? handle.revoke, 100).unref();
         await new Promise((resolve) => handle.signal.addEventListener("abort", resolve));
         console.log(handle.signal.reason.why);
       };

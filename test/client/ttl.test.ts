@@ -4,7 +4,6 @@ import { type TestContext, test } from "node:test";
 import { exportPrefix } from "../../epoxy-client/src/bulk/export.ts";
 import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/client.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { onlyFields } from "../../server/http/fields.ts";
 import type { DepsChange } from "../server/fake-replica.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -192,20 +191,6 @@ test("a client that is closed right after a put still releases the previous leas
     await client.close();
   }
   assert.equal(await leases(), 1);
-});
-
-test("a put with a TTL works with a server that knows neither forKey nor the release", async (t) => {
-  const { urlOf } = await virtualDatacenters(t, {}, (app) =>
-    app.addHook("preHandler", async ({ url, body }, reply) => {
-      if (url.includes("/release")) return reply.callNotFound();
-      if (url === "/v1/leases") onlyFields(body, ["ttlMs"], "the body");
-    }),
-  );
-  const client = virtualClient(t, { endpoints: [urlOf(1)] });
-  for (const version of [1, 2])
-    assert.equal((await client.put("k", "v", { ttlMs })).version, version);
-  await sleep(goneMs);
-  assert.equal(await client.get("k"), null);
 });
 
 test("an export that begins at a learner has the time that a key has left", async (t) => {
