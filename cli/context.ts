@@ -61,7 +61,6 @@ type Environment = { EPOXY_API?: string; EPOXY_WRITE_METHOD?: string };
 type Act<Options> = (
   context: Context<Options>,
   args: readonly string[],
-  own: Readonly<Record<string, unknown>>,
 ) => Promise<ExitCode | undefined>;
 
 /**
@@ -114,7 +113,7 @@ export function withClient<Options = Record<string, unknown>>(
         options,
         json: options.json === true,
       };
-      io().exitCode = (await act(context, command.args, command.opts())) ?? exit.done;
+      io().exitCode = (await act(context, command.args)) ?? exit.done;
     } finally {
       await Promise.all(clients.map((each) => each.close()));
     }
@@ -186,16 +185,8 @@ export function globalOptions(command: Command): GlobalOptions {
 }
 
 function endpointsOf(command: Command): readonly string[] {
-  const {
-    api = [],
-    endpoints = [],
-    apiUrl,
-  } = command.opts<{ api?: string[]; endpoints?: string[]; apiUrl?: string }>();
-  // In `members add` and `members replace`, `--api` without `--api-url` is the address of the new
-  // datacenter.
-  const isNewMember =
-    apiUrl === undefined && command.options.some(({ long }) => long === "--api-url");
-  return [...(isNewMember ? [] : api), ...endpoints].flatMap((list) => {
+  const { api = [], endpoints = [] } = command.opts<{ api?: string[]; endpoints?: string[] }>();
+  return [...api, ...endpoints].flatMap((list) => {
     const urls = splitAddresses(list);
     // An empty flag, as from an unset shell variable, must be refused and not select the default
     // address.

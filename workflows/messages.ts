@@ -75,8 +75,8 @@ export type ReplicaProgress = {
   readonly lag: number | null;
   readonly ratePerSecond: number | null;
   readonly error: string | null;
-  /** The type of the activity's failure. Older workers omit it. */
-  readonly errorCode?: string | null;
+  /** The type of the activity's failure. */
+  readonly errorCode: string | null;
 };
 export type ChangeStep = Pick<ReplicaProgress, "name" | "stage" | "lag" | "error"> & {
   readonly code: StageCode;
@@ -88,11 +88,11 @@ export type Reconfiguration = {
   /** When the cluster last became settled, or stopped being settled, in milliseconds since 1970. */
   readonly since: number;
   readonly detail: string;
-  /** What `detail` says, for programs. Older workers omit it. */
-  readonly steps?: readonly ChangeStep[];
+  /** What `detail` says, for programs. */
+  readonly steps: readonly ChangeStep[];
   readonly replicas: readonly ReplicaProgress[];
-  /** The generations of which a request was dropped. Older workers omit it. */
-  readonly dropped?: readonly Generations[];
+  /** The generations of which a request was dropped. */
+  readonly dropped: readonly Generations[];
 };
 export type ClusterConfigResponse = {
   readonly clusterId: string;

@@ -1,8 +1,8 @@
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import type { InstanceResponse } from "../../epoxy-client/src/core/types.ts";
-import { jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
-import { type Context, withClient } from "../context.ts";
+import { jsonWith, notEpoxyFailure } from "../../epoxy-client/src/transport/outcome.ts";
+import { withClient } from "../context.ts";
 import { datacenterId } from "../datacenter-id.ts";
 import { exit, UsageError } from "../exit.ts";
 import { json, line, note, quote, table } from "../output.ts";
@@ -20,6 +20,9 @@ type Seen = {
   readonly error: string | null;
 };
 
+/** For a member that the queried server did not know yet. */
+const NOT_QUERIED: Found = { instance: null, error: { code: "notReady", message: "not queried" } };
+
 export const instance = withClient<{ readonly recover?: boolean }>(async (context, [text = ""]) => {
   const { client, json: asJson } = context;
   const [, owner = "", slot = ""] = /^(.+)\.([1-9]\d{0,12})$/.exec(text) ?? [];
@@ -29,12 +32,10 @@ export const instance = withClient<{ readonly recover?: boolean }>(async (contex
   const decided = context.options.recover === true ? await client.recover(id) : null;
   const { replicas } = await client.cluster();
   const reports = await fetchReports(client, id);
-  const found = await Promise.all(
-    replicas.map(async (member) => ({
-      member,
-      ...(reports.get(member.id) ?? (await foundAt(context, member.apiUrl, id))),
-    })),
-  );
+  const found = replicas.map((member) => ({
+    member,
+    ...(reports.get(member.id) ?? NOT_QUERIED),
+  }));
   const seen = found.map(({ member, instance, error }): Seen => {
     return { id: member.id, name: member.name, instance, error: error?.message ?? null };
   });
@@ -56,36 +57,13 @@ export const instance = withClient<{ readonly recover?: boolean }>(async (contex
   return exit.conditionNotMet;
 });
 
-/**
- * The instance at each datacenter, as gathered by the server that the user named. Empty for an
- * older build, which queries no others.
- */
+/** The instance at each datacenter, as gathered by the server that the user named. */
 async function fetchReports(client: Client, id: string): Promise<ReadonlyMap<number, Found>> {
   type InstancesResponse = { readonly datacenters: readonly (Found & { readonly id: number })[] };
-  try {
-    const response = jsonWith<InstancesResponse>("datacenters")(
-      await client.raw(`/console/instances/${id}`),
-    );
-    return new Map(response?.datacenters.map((each) => [each.id, each]));
-  } catch (error) {
-    if (!(error instanceof RequestError) || error.status === 400) throw error;
-    return new Map();
-  }
-}
-
-async function foundAt(
-  { at, isGiven }: Pick<Context, "at" | "isGiven">,
-  apiUrl: string,
-  id: string,
-): Promise<Found> {
-  try {
-    return { instance: await at(apiUrl).instance(id), error: null };
-  } catch (error) {
-    if (!(error instanceof RequestError) || error.status === 400) throw error;
-    if (error.status !== 401 || isGiven(apiUrl)) return { instance: null, error };
-    const message = `it needs a token, which goes only to addresses that you give: add --api ${apiUrl}, or upgrade the queried server`;
-    return { instance: null, error: { code: error.code, message } };
-  }
+  const response = await client.raw(`/console/instances/${id}`);
+  const body = jsonWith<InstancesResponse>("datacenters")(response);
+  if (body === undefined) throw new NothingHappened(notEpoxyFailure(response));
+  return new Map(body.datacenters.map((each) => [each.id, each]));
 }
 
 /** One line for each replica. --json prints all fields of the instance. */

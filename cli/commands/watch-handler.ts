@@ -33,10 +33,7 @@ type StateEvent = {
 type Handler = {
   readonly command: readonly string[];
   readonly asJson: boolean;
-  /**
-   * The position before the event that is being handled. Servers of the first release send none
-   * before their first event.
-   */
+  /** The position before the event that is being handled. */
   handled(): string | undefined;
 };
 

@@ -62,7 +62,7 @@ export function withSample(
     const known = before.servers.filter(isWithin(GAP_MS)).filter((server) => server.id === id);
     // The oldest builds send no `atMs`.
     const { process, processes = [], figures, atMs = wallMs } = own;
-    const totals = { reads: figures.reads ?? 0, buckets: figures.latency.counts };
+    const totals = { reads: figures.reads, buckets: figures.latency.counts };
     const perSecond = growthSince(
       known.find((server) => server.process === process),
       atMs,

@@ -6,14 +6,13 @@ groups:
     rules:
       # The alerts take the labels `cluster` and `datacenter` from these two rules, which must come first. There is exactly one series for
       # each process, so a join never drops or fails an alert. A process that is down keeps its last names. One that has never reported
-      # any, such as an older release, has a series without them.
+      # any has a series without them.
       - record: instance:epoxy_names
         expr: >-
           topk by (job, instance) (1, group by (job, instance, cluster, datacenter) (
             epoxy_info
             or on (job, instance) (instance:epoxy_names{datacenter!=""} and on (job, instance) up == 0)
             or on (job, instance) last_over_time(epoxy_info[1d])
-            or on (job, instance) last_over_time(epoxy_ready[1d])
             or on (job, instance) up{job="epoxy"}
           ))
       # Here `datacenter` is the name of the peer.
@@ -58,14 +57,11 @@ groups:
         annotations:
           summary: "datacenter {{ or $labels.datacenter $labels.peer }} has been unreachable for 5 minutes"
       - alert: EpoxyLogGrows
-        # Fires for the members that lag most, at half of the bound. Below format 9 it uses the bound that an upgrade would set. An older
-        # release reports no bytes, so its instances are counted.
+        # Fires for the members that lag most, at half of the bound.
         expr: >-
           max by (job, cluster, datacenter, peer) ((
-            (epoxy_peer_lag_instances > on (job, instance) group_left () max by (job, instance) (epoxy_peer_lag_instances) / 2
-              and on (job, instance) epoxy_log_retained_bytes
-                > (epoxy_log_bound_bytes or epoxy_store_capacity_bytes / 4 or 0 * epoxy_log_retained_bytes + 4 * 2 ^ 30) / 2)
-            or (epoxy_peer_lag_instances > 100000 unless on (instance) (epoxy_log_retained_bytes or epoxy_temporal_reachable))
+            epoxy_peer_lag_instances > on (job, instance) group_left () max by (job, instance) (epoxy_peer_lag_instances) / 2
+            and on (job, instance) epoxy_log_retained_bytes > epoxy_log_bound_bytes / 2
           ) * on (job, instance, peer) group_left (cluster, datacenter) instance_peer:epoxy_names)
         for: 2m
         labels: { severity: ticket }

@@ -33,10 +33,10 @@ type Report = {
   readonly error: string | null;
   readonly own:
     | (OwnView & {
-        readonly warnings?: readonly string[];
+        readonly warnings: readonly string[];
         readonly clockAheadMs?: number;
-        readonly stuck?: readonly { readonly instance: string; readonly sinceMs: number }[];
-        readonly reconfiguration?: Change | null;
+        readonly stuck: readonly { readonly instance: string; readonly sinceMs: number }[];
+        readonly reconfiguration: Change | null;
       })
     | null;
 };
@@ -73,7 +73,7 @@ export function assess(overview: {
   );
   const members = withOutlook(withLeavingVoters(reported, cluster, datacenters), datacenters);
   const summary = summarizeHealth(cluster, members, "console");
-  // Older builds do not report their clock, and this server is the reference.
+  // This server is the reference for the clocks.
   const unmeasured = members
     .filter(({ clockAheadMs }) => clockAheadMs === null)
     .map((member) => `${checkNameOf(member)} clock`);
@@ -108,12 +108,12 @@ function healthOf(member: Member, report: Report | undefined, here: Report | und
   const problems =
     own === null
       ? [`no report from ${member.peerUrl} (${report?.error ?? "not queried"})`]
-      : (own.problems ?? []);
+      : own.problems;
   const common = reportedFields(member, report);
   return {
     ...common,
     status: own?.status ?? member.status,
-    store: own === null ? null : (own.store ?? "Redis"),
+    store: own?.store ?? null,
     reachable: own !== null,
     foreign: false,
     refuses: false,
@@ -123,7 +123,7 @@ function healthOf(member: Member, report: Report | undefined, here: Report | und
     problemCodes: common.ownProblemCodes ?? ["unreachable"],
     warnings: own?.warnings ?? [],
     epoch: own?.epoch ?? null,
-    roundTripMs: here?.own?.peers?.find(({ id }) => id === member.id)?.roundTripMs ?? null,
+    roundTripMs: here?.own?.peers.find(({ id }) => id === member.id)?.roundTripMs ?? null,
     clockAheadMs: own?.clockAheadMs ?? null,
   };
 }

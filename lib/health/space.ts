@@ -15,12 +15,12 @@ export const CONTENTS = [
 ] as const;
 type Contents = Readonly<Partial<Record<(typeof CONTENTS)[number][0], number>>>;
 
-/** What a datacenter reports. Older builds have no `contents`, and the oldest no `usage`. */
+/** What a datacenter reports. */
 export type SpaceReport = Pick<LagReport, "replication"> & {
-  readonly figures?: {
-    readonly usage?: Readonly<Record<"usedBytes" | "capacityBytes", number | null>>;
+  readonly figures: {
+    readonly usage: Readonly<Record<"usedBytes" | "capacityBytes", number | null>>;
   };
-  readonly contents?: Contents | null;
+  readonly contents: Contents | null;
 };
 
 /** `status --json` prints these names. */
@@ -34,8 +34,8 @@ export type Space = {
   readonly logBoundBytes: number | null;
 };
 
-export function spaceOf({ figures, contents = null, replication }: SpaceReport): Space | null {
-  const { usedBytes = null, capacityBytes = null } = figures?.usage ?? {};
+export function spaceOf({ figures, contents, replication }: SpaceReport): Space | null {
+  const { usedBytes, capacityBytes } = figures.usage;
   const retainedLog =
     replication != null && replication.lagging.length > 0 ? replication.log : null;
   return usedBytes === null

@@ -9,14 +9,14 @@
  */
 export const STALLED_AFTER_MS = 10_000;
 
-/** What a datacenter reports about itself. Older builds have neither field. */
+/** What a datacenter reports about itself. */
 export type Progress = {
-  readonly unexecuted?: {
+  readonly unexecuted: {
     readonly instance: string;
     readonly sinceMs: number;
     readonly cause: string | null;
   } | null;
-  readonly frozenEpoch?: {
+  readonly frozenEpoch: {
     readonly epoch: number;
     readonly sinceMs: number;
     readonly cause: string | null;

@@ -29,7 +29,7 @@ export type Head = {
   readonly takenAt: string;
   /**
    * True if the read barrier failed, so that writes acknowledged before `takenAt` may be missing.
-   * Servers up to 0.3.0 leave it out.
+   * Backups of releases up to 0.3.0 lack it.
    */
   readonly stale?: boolean;
   /**

@@ -7,8 +7,8 @@ import { type JsonBytes, keyToJson } from "../http/json.ts";
 export type SessionView = {
   /** The name of the responding datacenter; null until it has joined a cluster. */
   readonly datacenter: string | null;
-  /** The format of the cluster. Servers up to 0.3.0 leave it out. */
-  readonly format?: number;
+  /** The format of the cluster. */
+  readonly format: number;
   /** For the audit log of the Consul gateway. Absent if the token has no name. */
   readonly tokenName?: string | undefined;
   /** The subject of a JWT. Absent for a static token. */

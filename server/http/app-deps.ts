@@ -27,8 +27,7 @@ export type ReconfigurationView = {
   readonly workflowUrl: string | null;
   /** What each datacenter in the change does or waits for. */
   readonly replicas: readonly ReplicaProgress[];
-  /** Absent if an older worker responded. */
-  readonly steps?: readonly ChangeStep[];
+  readonly steps: readonly ChangeStep[];
   /** Absent unless the coordinator has dropped a request. */
   readonly dropped?: readonly Generations[];
 };

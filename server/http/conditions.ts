@@ -121,8 +121,7 @@ export function weakTag({ "if-match": match }: IncomingHttpHeaders): string {
 }
 
 /**
- * The status of a conditional GET for a value with this version. Malformed headers are ignored,
- * since the first release ignored them all.
+ * The status of a conditional GET for a value with this version. Malformed headers are ignored.
  *
  * @throws EpoxyError preconditionFailed
  */

@@ -63,7 +63,6 @@ async function formatBlockers(
 ): Promise<readonly string[]> {
   try {
     const { processes } = await query(member);
-    if (processes === undefined) return [`${member.name} runs an older build`];
     const older = processes.filter(({ format }) => format < formats.newest);
     return older.map(({ name, build }) => `${member.name} has ${name} of build ${build}`);
   } catch (error) {

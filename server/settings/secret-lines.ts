@@ -32,8 +32,8 @@ export function withoutComments(lines: readonly string[]): string[] {
 
 /**
  * Whether an attribute stands where the token belongs, as after a line break or an unset variable.
- * Anyone could guess such a token. Older releases accepted a token that begins like a numeric
- * attribute, so it stays one if what follows is long enough to be a secret.
+ * Anyone could guess such a token. A line that begins like a numeric attribute is still a token
+ * if what follows is long enough to be a secret.
  */
 export function lacksToken(line: string): boolean {
   return /^[\s"']*(name=|idempotencyNamespace=|(watchers(Max)?|writeBytesPerSecond)=(?!\S{16}))/i.test(
@@ -53,9 +53,6 @@ type TokenLine = {
 /**
  * Parses `TOKEN name=NAME idempotencyNamespace=NAMESPACE watchers=N writeBytesPerSecond=N`. Any
  * other line is returned whole, and its spaces make it an invalid token.
- *
- * `watchers=N` is shorter than any token for every valid N, so an older server refuses it even on a
- * line of its own.
  */
 export function parseTokenLine(line: string): TokenLine {
   const [token = "", ...words] = line.trim().split(/[ \t]+/);

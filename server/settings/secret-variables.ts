@@ -47,7 +47,7 @@ export function createSecretVariables(
     try {
       const all = nonBlankLines(readFile(path));
       const lines = withoutComments(all);
-      // Earlier releases accepted such a line, so a client may be sending it.
+      // A client may be sending it.
       if (linesMax > 1 && commentsOf(all).some((line) => isWellFormedToken(line.trim())))
         warnings.push(
           `${source} ${path} has a line that begins with # and looks like a token. It is a comment, and is not accepted: put a space after the #, or put the line in quotes if it is a token`,

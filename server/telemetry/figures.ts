@@ -12,10 +12,10 @@ export type Figures = {
    */
   readonly latency: { readonly upToSeconds: readonly number[]; readonly counts: readonly number[] };
   readonly recoveries: number;
-  /** Requests that read or list keys. Older builds omit this and `usage`. */
-  readonly reads?: number;
+  /** Requests that read or list keys. */
+  readonly reads: number;
   /** The last measurements of the store, which are not cumulative. null: not known. */
-  readonly usage?: Readonly<Record<"usedBytes" | "capacityBytes" | "keys", number | null>>;
+  readonly usage: Readonly<Record<"usedBytes" | "capacityBytes" | "keys", number | null>>;
 };
 
 type Sample = { readonly value: number; readonly labels: object; readonly metricName?: string };

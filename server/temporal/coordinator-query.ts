@@ -80,25 +80,19 @@ async function queryReconfiguration(
   const workflowId = messages.coordinatorWorkflowId(settings.cluster);
   const handle = client.workflow.getHandle<typeof coordinator>(workflowId);
   try {
-    const {
-      generation,
-      phase,
-      since,
-      detail,
-      replicas,
-      steps,
-      dropped = [],
-    } = await handle.query(messages.reconfiguration);
-    const view = {
+    const { generation, phase, since, detail, replicas, steps, dropped } = await handle.query(
+      messages.reconfiguration,
+    );
+    return {
       generation,
       phase: phase === "freezing" ? await finerPhase(handle) : phase,
       since,
       detail,
       workflowUrl: coordinatorUrl(settings, namespace),
       replicas,
+      steps,
       ...(dropped.length > 0 && { dropped }),
     };
-    return steps === undefined ? view : { ...view, steps };
   } catch (error) {
     // Temporal refuses a query while another one waits for the next workflow task.
     if (grpcCode(error) === GRPC.resourceExhausted && performance.now() < endMs) {

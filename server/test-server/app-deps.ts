@@ -31,6 +31,8 @@ export function standaloneDeps(given: Given): AppDeps {
       commits: { fast: 0, slow: 0, recovered: 0, nop: 0 },
       latency: { upToSeconds: [], counts: [] },
       recoveries: 0,
+      reads: 0,
+      usage: { usedBytes: null, capacityBytes: null, keys: null },
     }),
     tokens: live([]),
     allowedOrigins: live([]),

@@ -127,11 +127,3 @@ test("a script that names no file still works where none can be written", async 
   rmSync(enterNewFolder(t), { recursive: true });
   await run(url, "accept-loss --yes", 0, /serves again.*cannot be written.*epoxy history/s);
 });
-
-test("a server of 0.5.0 accepts a loss with a warning, unless a history file is named", async (t) => {
-  const error = { code: "notFound", message: "there is nothing at this path", path: "/" };
-  const { url, hasAccepted } = await stubWith(t, { status: 404, body: { error } });
-  await run(url, "accept-loss --yes --history-file lost", 1, /nothing was changed.*Upgrade/);
-  assert.equal(hasAccepted(), false);
-  await run(url, "accept-loss --yes", 0, /serves again.*runs 0.5.0 or earlier.*checks no learner/s);
-});

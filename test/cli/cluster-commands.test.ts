@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { queryRedis } from "../../proposals/store/redis/probe.ts";
+import { changeStep, ownView } from "../support/own-view.ts";
 import { startRedis } from "../support/redis.ts";
 import { freeUrl, runCli, type Stub, startStub } from "./api-stub.ts";
 
@@ -18,23 +19,34 @@ describe("cluster commands", () => {
       clusterId: "c",
       name: "default",
       epoch: 4,
+      format: 9,
+      store: "Redis",
       coordinator: 1,
       replica: { id: 1, status: "active" },
       replicas,
-      reconfiguration,
+      reconfiguration: reconfiguration && { steps: [], ...reconfiguration },
       url,
     },
   });
 
   const ready = (id: number) => ({
     status: 200,
-    body: { ready: true, id, status: "active", epoch: 4 },
+    body: { ready: true, id, status: "active", epoch: 4, store: "Redis" },
   });
   const notReady = (status: string, id: number | null = null) => {
     const reasons = [`this replica is ${status}`];
     return {
       status: 503,
-      body: { error: { code: "notReady", reasons }, ready: false, reasons, id, status, epoch: 0 },
+      body: {
+        error: { code: "notReady", reasons },
+        ready: false,
+        reasons,
+        reasonCodes: ["notVoter"],
+        id,
+        status,
+        epoch: 0,
+        store: "Redis",
+      },
     };
   };
 
@@ -59,7 +71,7 @@ describe("cluster commands", () => {
     });
     t.after(() => stub.close());
     const ran = await runCli(
-      ["members", "add", "dc-4", "--peer", "http://p:4", "--api", "http://a:4", "--wait"],
+      ["members", "add", "dc-4", "--peer-url", "http://p:4", "--api-url", "http://a:4", "--wait"],
       {
         env: { EPOXY_API: stub.url },
       },
@@ -79,15 +91,25 @@ describe("cluster commands", () => {
     const stub = await startStub(({ url }) => {
       if (url.endsWith("/remove") || url.endsWith("/replace"))
         return { status: 202, body: { generation: 3 } };
-      return url === "/v1/cluster"
-        ? cluster("", replicas)
-        : { status: 200, body: { status: "committed" } };
+      if (url === "/v1/cluster") return cluster("", replicas);
+      const instance = { status: "committed" };
+      const datacenters = replicas.map(({ id }) => ({ id, instance, error: null }));
+      return { status: 200, body: url.startsWith("/console/") ? { datacenters } : instance };
     });
     t.after(() => stub.close());
     const run = (...args: string[]) => runCli(args, { env: { EPOXY_API: stub.url } });
     const [removed, , decided, unknown, twice] = await Promise.all([
       run("members", "remove", "dc-2"),
-      run("members", "replace", "dc-1", "berlin", "--peer", "http://p:5", "--api", "http://a:5"),
+      run(
+        "members",
+        "replace",
+        "dc-1",
+        "berlin",
+        "--peer-url",
+        "http://p:5",
+        "--api-url",
+        "http://a:5",
+      ),
       run("instance", "dc-2.7", "--recover"),
       run("members", "remove", "tokyo"),
       run("members", "remove", "dc-3"),
@@ -115,14 +137,18 @@ describe("cluster commands", () => {
   });
 
   test("a replica that waits for its health check is no member yet: the error says how to fix or cancel the change", async (t) => {
-    const detail =
-      "osaka: learning; tokyo: health check (http://10.4.0.1:7110 is unreachable: no; really: no)";
+    const error = "http://10.4.0.1:7110 is unreachable: no; really: no";
+    const steps = [
+      changeStep("osaka", "learning"),
+      changeStep("tokyo", "healthCheck", { stage: "health check", error }),
+    ];
     const stub = await startStub(() =>
       cluster("", [member("http://a:1", 1)], {
         generation: 1,
         phase: "checking",
         since: 1,
-        detail,
+        detail: "…",
+        steps,
       }),
     );
     t.after(() => stub.close());
@@ -142,7 +168,13 @@ describe("cluster commands", () => {
   });
 
   test("members --wait survives a proxy's timeout, and does not wait for another change that is stuck", async (t) => {
-    const stuck = { generation: 3, phase: "checking", since: 1, detail: "osaka: health check" };
+    const stuck = {
+      generation: 3,
+      phase: "checking",
+      since: 1,
+      detail: "…",
+      steps: [changeStep("osaka", "healthCheck")],
+    };
     let looks = 0;
     const stub = await startStub(({ method }) => {
       if (method === "POST") return { status: 202, body: { generation: 3 } };
@@ -197,7 +229,7 @@ describe("cluster commands", () => {
     );
     t.after(() => stub.close());
     const remove = runCli(["members", "remove", "2", "--wait", "--api", stub.url]);
-    const addresses = ["--peer", "http://p:2", "--api", "http://a:2"];
+    const addresses = ["--peer-url", "http://p:2", "--api-url", "http://a:2"];
     const replace = runCli(["members", "replace", "3", "dc-2", ...addresses, "--wait"], {
       env: { EPOXY_API: stub.url },
     });
@@ -250,10 +282,10 @@ describe("cluster commands", () => {
 
   test("without a quorum doctor advises no change of members, which would be refused, and status says what is known", async (t) => {
     const gone = await freeUrl();
-    const alone = {
-      status: 503,
-      body: { error: { code: "notReady", reasons: ["only 1 of 3 voters can be reached"] } },
-    };
+    const alone = notReady("active", 2);
+    const reasons = ["only 1 of 3 voters can be reached"];
+    const error = { code: "notReady", reasons };
+    Object.assign(alone.body, { error, reasons, reasonCodes: ["noQuorum"], epoch: 4 });
     const stub: Stub = await startStub(({ url: path }) =>
       path === "/readyz"
         ? alone
@@ -352,7 +384,10 @@ describe("cluster commands", () => {
     const own = (id: number, build: string, silent: number) => ({
       id,
       error: null,
-      own: { build, peers: [1, 2, 3].map((peer) => ({ id: peer, reachable: peer !== silent })) },
+      own: ownView({
+        build,
+        peers: [1, 2, 3].map((peer) => ({ id: peer, reachable: peer !== silent })),
+      }),
     });
     const overview = {
       status: 200,
@@ -479,10 +514,11 @@ describe("cluster commands", () => {
         { kind: "txn", checks: [], commands: [] },
       ],
     };
+    const datacenters = [1, 2].map((id) => ({ id, instance: body, error: null }));
     const stub = await startStub(({ url: path }) =>
       path === "/v1/cluster"
         ? cluster(url, [member(url, 1), member(url, 2)])
-        : { status: 200, body },
+        : { status: 200, body: path.startsWith("/console/") ? { datacenters } : body },
     );
     url = stub.url;
     t.after(() => stub.close());
@@ -498,6 +534,26 @@ describe("cluster commands", () => {
     );
   });
 
+  for (const [what, errors, code] of [
+    ["no datacenter is reachable", ["unreachable", "unreachable"], 4],
+    ["a voter is not ready", ["notReady", null], 4],
+    ["no voter knows it, and a learner has no log", [null, "notReady"], 3],
+  ] as const)
+    test(`instance exits with ${code} if ${what}`, async (t) => {
+      const datacenters = errors.map((code, i) => ({
+        id: i + 1,
+        instance: null,
+        error: code && { code, message: "…" },
+      }));
+      const stub = await startStub(({ url }) =>
+        url === "/v1/cluster"
+          ? cluster("", [member("http://a:1", 1), member("http://a:2", 2, "learning")])
+          : { status: 200, body: { datacenters } },
+      );
+      t.after(() => stub.close());
+      assert.equal((await runCli(["instance", "1.7", "--api", stub.url])).code, code);
+    });
+
   test("an unfinished recovery is exit code 5: the outcome of the instance is unknown", async (t) => {
     const stub = await startStub(() => ({
       status: 504,
@@ -505,34 +561,5 @@ describe("cluster commands", () => {
     }));
     t.after(() => stub.close());
     assert.equal((await runCli(["instance", "1.7", "--recover", "--api", stub.url])).code, 5);
-  });
-
-  test("an instance exits with 4 if no datacenter is reachable, and with 3 if none knows it", async (t) => {
-    const nowhere = await freeUrl();
-    const found = { url: "" };
-    let places: readonly string[] = [nowhere];
-    const stub = await startStub(({ url: path }) =>
-      path === "/v1/cluster"
-        ? cluster(
-            found.url,
-            places.map((url, i) => member(url, i + 1, i === 0 ? "active" : "learning")),
-          )
-        : {
-            status: 404,
-            body: { error: { code: "notFound", message: "unknown", instance: "1.7" } },
-          },
-    );
-    found.url = stub.url;
-    t.after(() => stub.close());
-    assert.equal((await runCli(["instance", "1.7", "--api", stub.url])).code, 4);
-    const learner = await startStub(() => ({
-      status: 503,
-      body: { error: { code: "notReady", message: "this replica is learning" } },
-    }));
-    t.after(() => learner.close());
-    places = [stub.url, learner.url];
-    const { code, stderr } = await runCli(["instance", "1.7", "--api", stub.url]);
-    assert.equal(code, 3);
-    assert.match(stderr, /executed everywhere and dropped, or it never existed/);
   });
 });

@@ -97,7 +97,13 @@ const cases: Case[] = [
     args: ["get", "k"],
     reply: {
       status: 404,
-      body: { error: { code: "notFound", message: "there is nothing at this path; see /docs" } },
+      body: {
+        error: {
+          code: "notFound",
+          message: "there is nothing at this path; see /docs",
+          path: "/v1/kv/k",
+        },
+      },
     },
     code: 1,
     stdout: /^$/,
@@ -291,7 +297,16 @@ const cases: Case[] = [
   },
   {
     name: "members add sends the new datacenter's addresses",
-    args: ["members", "add", "dc-4", "--peer", "http://p:1", "--api", "http://a:1", "--learner"],
+    args: [
+      "members",
+      "add",
+      "dc-4",
+      "--peer-url",
+      "http://p:1",
+      "--api-url",
+      "http://a:1",
+      "--learner",
+    ],
     reply: { status: 202, body: { generation: 3 } },
     code: 0,
     sent: {

@@ -109,12 +109,12 @@ test("get --prefix is linearizable unless --read says otherwise", async (t) => {
   );
 });
 
-test("in members add, --api is the datacenter that gets the request once --api-url names the new one", async (t) => {
+test("in members add, --api is the datacenter that gets the request", async (t) => {
   const stub = await startStub(() => ({ status: 202, body: { generation: 3 } }));
   t.after(() => stub.close());
   const add = ["members", "add", "dc-4"];
   await runCli([...add, "--peer-url", "http://p:4", "--api-url", "http://a:4", "--api", stub.url]);
-  await runCli(["--api", stub.url, ...add, "--peer", "http://p:4", "--api", "http://a:4"]);
+  await runCli(["--api", stub.url, ...add, "--peer-url", "http://p:4", "--api-url", "http://a:4"]);
   const body = '{"name":"dc-4","peerUrl":"http://p:4","apiUrl":"http://a:4"}';
   assert.deepEqual(
     stub.seen.map((seen) => seen.body),

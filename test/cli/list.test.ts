@@ -33,17 +33,6 @@ test("list follows the cursor, even after a short page", async (t) => {
   assert.equal(limited.stdout, `${JSON.stringify({ entries: [entry("a")], cursor: "aa" })}\n`);
 });
 
-test("an older server sends the values, and only the keys are shown", async (t) => {
-  const refused: Reply = {
-    status: 400,
-    body: { error: { code: "badRequest", message: "not known here", where: "query" } },
-  };
-  const stub = await startStub((seen) => (seen.url.includes("keysOnly") ? refused : pages(seen)));
-  t.after(() => stub.close());
-  assert.equal((await runCli(["list", "--keys-only", "--api", stub.url])).stdout, "a\nb\n");
-  assert.equal(stub.seen.length, 4, "its support for leaving them out is probed once");
-});
-
 test("list --json prints an empty page if no key matches", async (t) => {
   const stub = await startStub(() => page(null));
   t.after(() => stub.close());

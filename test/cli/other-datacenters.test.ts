@@ -102,6 +102,17 @@ test("no token goes to an address of the members' list: not from the commands, t
   assert.match(stdout, /^3\tdc-3\tactive\trefuses\t/m);
 });
 
+test("the overview has no report of a datacenter at whose peer address another one responds", async (t) => {
+  const { places } = await servedCluster(t);
+  places[1].peerUrl = places[2].peerUrl;
+  const response = await fetch(`${places[0].apiUrl}/console/overview`, { headers });
+  const { datacenters } = (await response.json()) as Overview;
+  assert.deepEqual(
+    datacenters.map(({ own }) => own?.id),
+    [1, undefined, 3],
+  );
+});
+
 test("doctor names a datacenter whose peer port a proxy blocks", async (t) => {
   const proxy = await startStub(() => ({ status: 403, body: "<html>" }));
   t.after(() => proxy.close());

@@ -5,7 +5,7 @@ import type { Key } from "../../protocol/types.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { until } from "../support/steady-cluster.ts";
 import { set } from "../support/virtual-cluster.ts";
-import { runCli, startStub } from "./api-stub.ts";
+import { runCli } from "./api-stub.ts";
 
 test("a cluster purges tombstones only after the operator has confirmed the effects on programs", async (t) => {
   const { cluster, places } = await servedCluster(
@@ -49,10 +49,6 @@ test("a cluster purges tombstones only after the operator has confirmed the effe
       (await run("members", "purge-tombstones", ...again)).stdout,
       /^This cluster already purges tombstones\.$/m,
     );
-  assert.deepEqual(
-    await run("members", "forget-deleted", "--yes"),
-    await run("members", "purge-tombstones", "--yes"),
-  );
   await cluster.propose(1, set("l", "x"));
   await cluster.propose(1, { kind: "delete", key: "l" as Key });
   await until("it is counted as well", () => cluster.replica(1).report().deletedKeys?.count === 2);
@@ -68,27 +64,5 @@ for (const name of ["purge-tombstones", "forget-deleted"]) {
     assert.equal((await post({})).status, 401);
     assert.equal((await post({ authorization: `Bearer ${adminToken}` })).status, 200);
     assert.equal(cluster.replica(1).report().purgesTombstones, true);
-  });
-
-  test(`members ${name} works with a server that has only the older route`, async (t) => {
-    const bodies: Record<string, object> = {
-      "/v1/cluster": { replicas: [] },
-      "/v1/cluster/forget-deleted": { format: 3, epoch: 2 },
-    };
-    const stub = await startStub(({ url }) => ({
-      status: url in bodies ? 200 : 404,
-      body: bodies[url] ?? {},
-    }));
-    t.after(() => stub.close());
-    const { code, stdout, stderr } = await runCli([
-      "members",
-      name,
-      "--yes",
-      "--json",
-      "--api",
-      stub.url,
-    ]);
-    assert.equal(code, 0, stderr);
-    assert.deepEqual(JSON.parse(stdout), { format: 3, epoch: 2 });
   });
 }

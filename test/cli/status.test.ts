@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { problemCodesOf } from "../../lib/input/legacy-messages.ts";
 import { clockAdvisories } from "../../server/telemetry/clock-skew.ts";
 import { loadAdvisories } from "../../server/telemetry/load-advisories.ts";
+import { changeStep, ownView } from "../support/own-view.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 type Datacenter = {
@@ -17,26 +17,26 @@ type Datacenter = {
   readonly isDown?: boolean;
   readonly apiIsDown?: boolean;
   readonly problems?: readonly string[];
-  /** Older servers omit them. */
   readonly codes?: readonly string[];
   readonly warnings?: readonly string[];
   readonly silent?: readonly number[];
   readonly own?: object;
-  /** Older servers omit it. */
   readonly store?: string;
 };
 
 const up: Datacenter = {};
 const down: Datacenter = { isDown: true };
-const alone: Datacenter = { problems: ["only 1 of 3 voters can be reached"] };
-const spoke: Datacenter = { problems: ["only 2 of 4 voters can be reached"] };
+const alone: Datacenter = { problems: ["only 1 of 3 voters can be reached"], codes: ["noQuorum"] };
+const spoke: Datacenter = { problems: ["only 2 of 4 voters can be reached"], codes: ["noQuorum"] };
 const learner: Datacenter = {
   listed: "learning",
   problems: ["this replica is learning: it does not vote yet"],
+  codes: ["notVoter"],
 };
 const misses3: Datacenter = { silent: [3] };
 const full: Datacenter = {
   problems: ["Redis is at its maxmemory (1 bytes) and refuses every write"],
+  codes: ["storeFull"],
 };
 const frozen: Datacenter = { own: { frozenEpoch: { epoch: 4, sinceMs: 20_000, cause: null } } };
 const noWorker = { own: { hasWorker: false } };
@@ -47,7 +47,7 @@ const noServices = {
   EPOXY_TEMPORAL: "",
   TEMPORAL_ADDRESS: "",
 };
-const settled = { generation: 3, phase: "settled", since: 1, detail: "" };
+const settled = { generation: 3, phase: "settled", since: 1, detail: "", steps: [] };
 
 /** Returns a function that runs a command against the first datacenter. */
 async function serve(
@@ -64,10 +64,12 @@ async function serve(
       votes,
       status: votes ? "active" : "learning",
       problems: each.problems ?? [],
+      codes: each.codes ?? [],
+      store: each.store ?? "Redis",
     };
   });
   const voters = all.filter(({ votes }) => votes).map(({ id }) => id);
-  const overview = all.map(({ id, isDown, status, problems, codes, silent = [], own }) => {
+  const overview = all.map(({ id, isDown, status, problems, codes, store, silent = [], own }) => {
     // Learners are no peers of each other.
     const peers = all
       .filter((peer) => peer.id !== id && (peer.votes || voters.includes(id)))
@@ -76,7 +78,16 @@ async function serve(
       ? { id, own: null, error: "ECONNREFUSED" }
       : {
           id,
-          own: { status, epoch: 4, problems, problemCodes: codes, peers, voters, ...own },
+          own: ownView({
+            status,
+            epoch: 4,
+            store,
+            problems,
+            problemCodes: codes,
+            peers,
+            voters,
+            ...own,
+          }),
           error: null,
         };
   });
@@ -86,6 +97,7 @@ async function serve(
     name: "c",
     epoch: 4,
     format: 9,
+    store: "Redis",
     coordinator: 1,
     replica: { id: 1, status: "active" },
     reconfiguration: settled,
@@ -209,7 +221,7 @@ const cases: readonly (readonly [readonly Datacenter[], number, string])[] = [
     "dc-3 is down, dc-2 is not ready; writes have stopped: repair dc-2 or dc-3",
   ],
   [
-    [up, up, { problems: ["it has yet to execute 9 instances"] }],
+    [up, up, { problems: ["it has yet to execute 9 instances"], codes: ["catchingUp"] }],
     3,
     "dc-3 is catching up; writes survive 1 failure",
   ],
@@ -258,7 +270,6 @@ for (const [datacenters, code, summary] of cases.filter(([all]) =>
   test(`codes decide, whatever the messages say: ${summary}`, async (t) => {
     const reworded = datacenters.map((each) => ({
       ...each,
-      codes: problemCodesOf(each.problems),
       problems: each.problems?.map(() => "…"),
     }));
     const run = await serve(t, reworded);
@@ -302,7 +313,12 @@ test("status and doctor fail for a learner only if it has a fault", async (t) =>
   assert.equal(code, 0);
   assert.match(stdout, /\(dc-4\)\tlearning, does not vote, \d+ ms/);
   const problems = [...learner.problems, "only 1 of 3 voters can be reached"];
-  const partitioned = await serve(t, [up, up, up, { ...learner, problems }]);
+  const partitioned = await serve(t, [
+    up,
+    up,
+    up,
+    { ...learner, problems, codes: ["notVoter", "noQuorum"] },
+  ]);
   assert.match((await partitioned("status")).stderr, /dc-4 \(not a voter\) is partitioned/);
   assert.match((await partitioned("doctor")).stdout, /^BAD\t.*\(dc-4\).*only 1 of 3 voters/m);
 });
@@ -318,7 +334,7 @@ test("status and doctor name a joining datacenter that has no worker", async (t)
   const { replicas } = JSON.parse((await run("status", "--json")).stdout) as {
     replicas: { hasWorker: boolean | null }[];
   };
-  assert.deepEqual([replicas[0]?.hasWorker, replicas[3]?.hasWorker], [null, false]);
+  assert.deepEqual([replicas[0]?.hasWorker, replicas[3]?.hasWorker], [true, false]);
   const doctor = await run("doctor");
   assert.deepEqual(
     [doctor.code, doctor.stdout.match(/^BAD.*/gm)],
@@ -340,6 +356,7 @@ test("doctor names the address at which the peers do not reach a datacenter, and
 test("doctor blames a store that is down, and not the network", async (t) => {
   const storeDown = {
     problems: ["Redis cannot be reached", "only 1 of 3 voters can be reached"],
+    codes: ["storeUnreachable", "noQuorum"],
     silent: [1, 2],
   };
   const { stdout } = await (await serve(t, [{ silent: [3] }, { silent: [3] }, storeDown]))(
@@ -391,7 +408,7 @@ test("in a mixed cluster, status and doctor name the store of each datacenter", 
   assert.match(stdout, /MB of tombstones in PostgreSQL\)/);
   const { stderr } = await run("status");
   assert.match(stderr, /^stores: PostgreSQL in dc-1, dc-4; Redis in dc-2, dc-3$/m);
-  assert.match(stderr, /^dc-5 is down, dc-4 has a PostgreSQL warning; /m);
+  assert.match(stderr, /^dc-5 is down, dc-4 has a warning about the store; /m);
   const { replicas } = JSON.parse((await run("status", "--json")).stdout) as {
     replicas: { store: string | null }[];
   };
@@ -404,7 +421,13 @@ test("in a mixed cluster, status and doctor name the store of each datacenter", 
 test("doctor says how to check a PostgreSQL whose server is not ready", async (t) => {
   const run = await serve(
     t,
-    [{ store: "PostgreSQL", problems: ["PostgreSQL cannot be reached"] }],
+    [
+      {
+        store: "PostgreSQL",
+        problems: ["PostgreSQL cannot be reached"],
+        codes: ["storeUnreachable"],
+      },
+    ],
     { store: "PostgreSQL" },
   );
   const { stdout } = await run("doctor");
@@ -420,6 +443,7 @@ test("status shows a warning about a store, a stalled execution and the change i
     ...settled,
     phase: "learning",
     detail: "dc-4: learning, 9 instances behind",
+    steps: [changeStep("dc-4", "learning", { lag: 9 })],
   };
   const run = await serve(
     t,
@@ -502,7 +526,7 @@ test("on a terminal, status wraps its lines, and omits the estimates for a nearl
   assert.match(piped.stderr, /^store of dc-1: .*values 612 KiB.*overhead 1 MiB\)$/m);
 });
 
-test("status and doctor show an absent member's lag, the time left and what fills the stores, also beside an older server", async (t) => {
+test("status and doctor show an absent member's lag, the time left and what fills the stores", async (t) => {
   const lagging = [
     {
       id: 3,
@@ -549,15 +573,6 @@ test("status and doctor show an absent member's lag, the time left and what fill
     [replicas[0].space.contents, replicas[0].lag, replicas[2].lag.secondsToBound],
     [contents, undefined, 2_835],
   );
-});
-
-test("with older servers, status shows an absent member's lag, and not that of a member that trails by a heartbeat", async (t) => {
-  const peers = [
-    { id: 2, reachable: true, lag: 50 },
-    { id: 3, reachable: false, lag: 700 },
-  ];
-  const { stderr } = await (await serve(t, [{ own: { peers } }, up, down]))("status");
-  assert.deepEqual(stderr.match(/.*behind.*/g), ["dc-3: 700 instances behind"]);
 });
 
 const withBound = (boundMiB: number): Datacenter =>

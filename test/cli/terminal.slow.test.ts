@@ -42,7 +42,7 @@ test("prints tables and escaped values on a terminal, and plain lines and raw va
   assert.equal((await runCli(["--api", stub.url, "get", "k"])).stdout, "\x1b[31mv");
 });
 
-const shortBench = ["bench", "throughput", "--callers", "1", "--warm-up", "0", "--seconds", "0.1"];
+const shortBench = ["bench", "throughput", "--clients", "1", "--warm-up", "0", "--seconds", "0.1"];
 
 test("a benchmark uses the servers that --api names, in any position, with the token", async (t) => {
   const written = { instance: "1.1", path: "fast", results: [{ ok: true, version: 1 }] };

@@ -84,7 +84,6 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
       await run(3, ["backup", file, "--strict"], 4, /has lost records/);
       await run(3, ["backup", file], 4, /epoxy backup --incomplete/);
       assert.equal(existsSync(file), false);
-      // The command of 0.4.0 sends one of these, and fails on any status but 200.
       for (const query of ["", "?read=linearizable"]) {
         const response = await fetch(`${places[2].apiUrl}/v1/backup${query}`);
         assert.deepEqual([response.status, (await response.json()).error.code], [503, "notReady"]);
@@ -185,21 +184,4 @@ test("verify --voters contacts no learner, and only a voter runs it", async (t) 
     to === 3 && request.kind === "inspect" ? "refused" : "deliver",
   );
   assert.equal((await run(voter, "--voters")).code, 4);
-});
-
-test("verify --voters fails at a server of 0.5.0, and does not compare all members instead", async (t) => {
-  const message = 'the query has a parameter that is not known here: "voters"; known: cursor, skip';
-  const error = {
-    code: "badRequest",
-    message,
-    where: "query",
-    unknownField: "voters",
-  };
-  const stub = await startStub(() => ({ status: 400, body: { error } }));
-  t.after(stub.close);
-  const { code, stderr } = await runCli(["verify", "--voters", "--api", stub.url]);
-  assert.match(stderr, /runs 0\.5\.0, which cannot compare only the voters/);
-  assert.equal(code, 1);
-  const requests = stub.seen.filter(({ url }) => url.startsWith("/v1/verify"));
-  assert.equal(requests.length, 1);
 });

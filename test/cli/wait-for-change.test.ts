@@ -1,19 +1,21 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { type Goal, waitFor } from "../../cli/wait-for-change.ts";
+import { changeStep } from "../support/own-view.ts";
 
 describe("waiting for a membership change", { concurrency: true }, () => {
   const follow = async (
     goal: Goal,
     status: string | null,
-    words: readonly (readonly [string, string])[],
+    words: readonly (readonly [string, string, string[]?])[],
   ) => {
     let looks = 0;
     const client = {
       cluster: async () => {
-        const [phase, detail] = words[Math.min(looks++, words.length - 1)] ?? ["", ""];
+        const [phase, detail, names = []] = words[Math.min(looks++, words.length - 1)] ?? ["", ""];
         const replicas = status === null ? [] : [{ id: 4, name: "tokyo", status }];
-        return { epoch: 2, replicas, reconfiguration: { generation: 3, phase, detail } };
+        const steps = names.map((name) => changeStep(name, phase));
+        return { epoch: 2, replicas, reconfiguration: { generation: 3, phase, detail, steps } };
       },
     };
     const said: string[] = [];
@@ -24,7 +26,7 @@ describe("waiting for a membership change", { concurrency: true }, () => {
 
   test("a replica is not reported as added before the epoch in which it votes has begun", async () => {
     const ended = await follow(added("active"), "active", [
-      ["draining", "tokyo: ready to vote"],
+      ["draining", "tokyo: ready to vote", ["tokyo"]],
       ["settled", "the cluster is as desired"],
     ]);
     assert.deepEqual(ended, {
@@ -35,9 +37,9 @@ describe("waiting for a membership change", { concurrency: true }, () => {
 
   test("a learner is not reported as added before its snapshot is complete; another stuck change is not waited for", async () => {
     const ended = await follow(added("learning"), "learning", [
-      ["learning", "osaka: health check; tokyo: learning, 9 instances behind"],
+      ["learning", "osaka: health check; tokyo: learning, 9 instances behind", ["osaka", "tokyo"]],
       ["checking", "reading the cluster"],
-      ["checking", "osaka: health check"],
+      ["checking", "osaka: health check", ["osaka"]],
     ]);
     assert.deepEqual(ended, {
       looks: 3,

@@ -28,7 +28,7 @@ for (const { signal, isUp, left } of cases) {
       "throughput",
       "--datacenters",
       "1",
-      "--callers",
+      "--clients",
       "1",
       "--seconds",
       "300",

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { assess } from "../../lib/health/assess.ts";
+import { ownView } from "../support/own-view.ts";
 
 const settled = {
   generation: 1,
@@ -10,12 +11,10 @@ const settled = {
   detail: "",
   workflowUrl: null,
   replicas: [],
+  steps: [],
 };
 
-/**
- * At least three voters whose reports have only the fields of the oldest builds, and `changes`. A
- * null report is a datacenter that is down.
- */
+/** Three or more voters whose reports have `changes`. A null report means that one is down. */
 function assessed(changes: Record<number, object | null> = {}) {
   const ids = [...new Set([1, 2, 3, ...Object.keys(changes).map(Number)])];
   const statusOf = (id: number) => changes[id]?.status ?? "active";
@@ -37,15 +36,7 @@ function assessed(changes: Record<number, object | null> = {}) {
     const reconfiguration = id === 1 ? settled : null;
     return {
       id,
-      own: {
-        build: "1",
-        status: "active",
-        epoch: 3,
-        problems: [],
-        peers,
-        reconfiguration,
-        ...changes[id],
-      },
+      own: ownView({ peers, reconfiguration, ...changes[id] }),
       error: null,
     };
   });
@@ -131,7 +122,7 @@ test("a missing worker, an outage of Temporal, a wrong clock, a store's warning 
 
 test("a voter that notices a lost quorum before the others is not blamed for it", () => {
   const { summary, waiting } = assessed({
-    1: { problems: ["only 2 of 4 voters can be reached"] },
+    1: { problems: ["only 2 of 4 voters can be reached"], problemCodes: ["noQuorum"] },
     3: null,
     4: null,
   });
@@ -146,7 +137,11 @@ test("a voter that notices a lost quorum before the others is not blamed for it"
 });
 
 test("a datacenter that is being added need not respond to its peers yet", () => {
-  const joining = { status: "joining", problems: ["this replica is joining"] };
+  const joining = {
+    status: "joining",
+    problems: ["this replica is joining"],
+    problemCodes: ["notVoter"],
+  };
   assert.deepEqual(
     problemsOf({ 1: { reconfiguration: { ...settled, phase: "learning" } }, 4: joining }),
     [],

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { assess } from "../../lib/health/assess.ts";
 import { runCli, startStub } from "../cli/api-stub.ts";
+import { ownView } from "../support/own-view.ts";
 
 const IDS = [1, 2, 3];
 const clusterOf = (status: string, apiUrl: string) => ({
@@ -24,15 +25,14 @@ const clusterOf = (status: string, apiUrl: string) => ({
 
 /** Three voters, of which dc-3 sends this report, or none. */
 function problemsWith(third: object | null, { isReached = false } = {}) {
-  const report = (id: number) => ({
-    status: "active",
-    epoch: 3,
-    peers: IDS.filter((peer) => peer !== id).map((peer) => ({
-      id: peer,
-      reachable: isReached || peer !== 3,
-    })),
-    reconfiguration: { phase: "settled", replicas: [] },
-  });
+  const report = (id: number) =>
+    ownView({
+      peers: IDS.filter((peer) => peer !== id).map((peer) => ({
+        id: peer,
+        reachable: isReached || peer !== 3,
+      })),
+      reconfiguration: { phase: "settled", replicas: [], steps: [] },
+    });
   return assess({
     cluster: clusterOf("active", "http://127.0.0.1:7110"),
     datacenters: [

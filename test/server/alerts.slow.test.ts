@@ -128,19 +128,6 @@ const states: readonly State[] = [
   },
   { name: "a datacenter is unreachable", change: unheard, alerts: ["EpoxyDatacenterAway 3"] },
   {
-    name: "a member is far behind servers that do not report the size of their log",
-    change: (all) => {
-      for (const one of ["server-1", "worker-1", "server-2"])
-        set(all, one, { 'epoxy_peer_lag_instances{peer="3"}': stays(200_000) });
-    },
-    alerts: ["EpoxyLogGrows 3"],
-  },
-  {
-    name: "an unbounded log has 3 GB",
-    change: (all) => retains(all, 3e9),
-    alerts: ["EpoxyLogGrows 3"],
-  },
-  {
     name: "an instance is not decided",
     change: (all) => {
       for (const id of [1, 2, 3])
@@ -317,11 +304,6 @@ const namedStates: readonly State[] = [
     alerts: ["EpoxyLogGrows 3"],
   },
   {
-    name: "an unbounded log fills a store",
-    change: (all) => retains(all, 130, fillsFast),
-    alerts: ["EpoxyLogGrows 3", "EpoxyStoreFullSoon paris"],
-  },
-  {
     name: "data fills a store fast",
     change: (all) => retains(all, 1, { ...bounded, ...fillsFast }),
     alerts: ["EpoxyStoreFullSoon paris"],
@@ -443,15 +425,12 @@ const namedStates: readonly State[] = [
   },
 ];
 
-function testOf(
-  { name, change, alerts }: State,
-  { isNamed = true, targetLabels = "" } = {},
-): object {
-  const all = healthy({ isNamed });
+function testOf({ name, change, alerts }: State, { targetLabels = "" } = {}): object {
+  const all = healthy();
   change(all);
   const expr =
     'count by (alertname, instance, peer, cluster, datacenter) (ALERTS{alertstate="firing"})';
-  const samples = alerts.map((alert) => ({ labels: labelsOf(alert, isNamed), value: 1 }));
+  const samples = alerts.map((alert) => ({ labels: labelsOf(alert), value: 1 }));
   return {
     name,
     input_series: inputSeries(all, targetLabels),
@@ -470,12 +449,24 @@ test("each alert fires once in the state that it describes, and names the cluste
   );
 });
 
-test("processes that report no names, such as those of an older release, cause the same alerts", {
+test("a process that has never responded is reported as down, without names", {
   skip: noPromtool,
 }, () => {
+  const exp_alerts = [
+    {
+      exp_labels: { job: "epoxy", instance: "new", severity: "page" },
+      exp_annotations: { summary: "new has not responded for a minute" },
+    },
+  ];
   testRules(
     [rules],
-    states.map((state) => testOf(state, { isNamed: false })),
+    [
+      {
+        interval: "15s",
+        input_series: [{ series: 'up{job="epoxy",instance="new"}', values: stays(0) }],
+        alert_rule_test: [{ eval_time: `${MINUTES}m`, alertname: "EpoxyDown", exp_alerts }],
+      },
+    ],
   );
 });
 
@@ -653,15 +644,14 @@ test("the guide's rule turns the pages of a learner into tickets, and no others"
   testRules([rules], tests);
 });
 
-function labelsOf(alert: string, isNamed: boolean): string {
+function labelsOf(alert: string): string {
   const [alertname, subject = ""] = alert.split(" ");
   const [, process, id] = /^(\w+-)?(\d)$/.exec(subject) ?? [];
   const labels = {
     alertname,
     ...(id !== undefined && { [process === undefined ? "peer" : "instance"]: subject }),
-    ...(isNamed && { cluster: "prod" }),
-    ...(isNamed &&
-      subject !== "" && { datacenter: id === undefined ? subject : NAMES[Number(id) - 1] }),
+    cluster: "prod",
+    ...(subject !== "" && { datacenter: id === undefined ? subject : NAMES[Number(id) - 1] }),
   };
   return `{${Object.entries(labels).map(([name, value]) => `${name}="${value}"`)}}`;
 }

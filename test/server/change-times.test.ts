@@ -104,7 +104,7 @@ test("the history has the exact time of a write, with or without an idempotency 
   await app.inject({ method: "PUT", url: "/v1/kv/k", payload: "v" });
   await sleep(5_000);
   await virtualClient(t, { endpoints: [url] }).delete("k");
-  const [deleted, put] = (await app.inject("/console/key/history?key=k")).json().versions;
+  const [deleted, put] = (await app.inject("/v1/history?key=k")).json().versions;
   assertNear(put.atMs, putMs);
   assert.deepEqual([deleted.atMs, deleted.isHourOnly], [(await search(1)).times[0], false]);
 });

@@ -14,6 +14,7 @@ describe("/v1/cluster", () => {
       phase: "learning",
       since: 5,
       detail: "copying",
+      steps: [],
       workflowUrl: null,
     };
     const { app } = fakeApp({ reconfiguration: async () => ({ ...view, replicas: [] }) });

@@ -6,7 +6,6 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import type { Key, Write } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
 import type { CopyAt } from "../../server/console/key-copies.ts";
-import type { HistoryPage } from "../../server/console/key-history.ts";
 import type { KeyView } from "../../server/console/key-view.ts";
 import { buildPeerApp } from "../../server/peers/port.ts";
 import { adminToken, peerSecret, servedCluster } from "../support/served-cluster.ts";
@@ -21,11 +20,11 @@ const write = (key: string, version: number, text = `v${version}`): Write => ({
 function historyOver(t: TestContext, store: ReturnType<typeof fakeChanges>) {
   const { app } = fakeApp({ store });
   t.after(() => app.close());
-  const get = (path: string) => app.inject({ url: `/console/key/${path}` });
-  const pages = async (): Promise<HistoryPage[]> => {
-    const all: HistoryPage[] = [(await get("history?key=k")).json()];
-    while (all.at(-1)?.cursor !== null)
-      all.push((await get(`history?key=k&cursor=${all.at(-1)?.cursor}`)).json());
+  const get = (query: string) => app.inject({ url: `/v1/history?${query}` });
+  const pages = async () => {
+    const all = [(await get("key=k&preview=true")).json()];
+    while (all.at(-1).cursor !== null)
+      all.push((await get(`key=k&preview=true&cursor=${all.at(-1).cursor}`)).json());
     return all;
   };
   return {
@@ -73,7 +72,7 @@ test("one request reads a bounded number of changes and of bytes", async (t) => 
       return changes;
     };
     const { get, versions } = historyOver(t, { ...store, changesBackFrom });
-    assert.deepEqual((await get("history?key=k")).json().versions, []);
+    assert.deepEqual((await get("key=k")).json().versions, []);
     assert.ok(read <= readMax, String(read));
     assert.deepEqual(await versions(), [7]);
   }
@@ -92,23 +91,13 @@ test("a whole value comes from its change, or from the change that replaced it",
   });
   const { get, pages } = historyOver(t, store);
   const found = (await pages())[0]?.versions[0];
-  assert.deepEqual(
-    [found?.value, found?.valueBytes, found?.previous?.value, found?.atMs],
-    ["x".repeat(512), 600, "before", null],
-  );
-  assert.deepEqual((await get("value?key=k&position=1&version=5")).json(), {
-    value: "x".repeat(600),
-  });
-  assert.deepEqual((await get("value?key=k&position=1&version=4")).json(), { value: "before" });
-  for (const query of ["position=1&version=9", "position=1&version=3", "position=2&version=5"])
-    assert.equal((await get(`value?key=k&${query}`)).statusCode, 404, query);
-  for (const path of [
-    "history",
-    "history?key=k&cursor=-1",
-    "value?key=k&position=0&version=1",
-    "value?key=k&position=1",
-  ])
-    assert.equal((await get(path)).statusCode, 400, path);
+  assert.deepEqual([found.value, found.valueBytes, found.atMs], ["x".repeat(512), 600, null]);
+  const versionOf = async (version: number) =>
+    (await get(`key=k&version=${version}&cursor=${found.cursor}`)).json();
+  assert.equal((await versionOf(5)).versions[0].value, "x".repeat(600));
+  assert.equal((await versionOf(4)).earlier.value, "before");
+  const { versions, earlier } = await versionOf(3);
+  assert.deepEqual([versions, earlier], [[], undefined]);
 });
 
 test("the timestamp of an idempotency key that names its hour is marked as only that hour", async (t) => {
@@ -162,17 +151,12 @@ test("a token for a prefix gets its keys in all datacenters, and nothing about o
   for (const { apiUrl } of places)
     await fetch(`${apiUrl}/v1/kv/a/%FF%3F`, { headers: { authorization: `Bearer ${token}` } });
   const get = (path: string) =>
-    fetch(`${places[0].apiUrl}/console/key${path}`, {
+    fetch(`${places[0].apiUrl}${path}`, {
       headers: { authorization: `Bearer ${token}` },
     });
-  const [first] = ((await (await get("/history?key=a/%FF%3F")).json()) as HistoryPage).versions;
+  const [first] = (await (await get("/v1/history?key=a/%FF%3F")).json()).versions;
   assert.deepEqual([typeof first?.origin, typeof first?.atMs], ["string", "number"]);
-  for (const path of [
-    "?",
-    "/history?",
-    `/value?position=${first?.position}&version=1&`,
-    "/datacenters?",
-  ]) {
+  for (const path of ["/console/key?", "/v1/history?", "/console/key/datacenters?"]) {
     const text = await (await get(`${path}key=a/%FF%3F`)).text();
     assert.match(text, /"mine"/, path);
     assert.doesNotMatch(text, /hidden|changesSearched/, path);
@@ -180,7 +164,7 @@ test("a token for a prefix gets its keys in all datacenters, and nothing about o
   }
 
   const copies = async () => {
-    const { datacenters } = (await (await get("/datacenters?key=a/%FF%3F")).json()) as {
+    const { datacenters } = (await (await get("/console/key/datacenters?key=a/%FF%3F")).json()) as {
       datacenters: CopyAt[];
     };
     return datacenters.map((each) => (each.status === "read" ? each.copy.value : each.status));

@@ -80,7 +80,7 @@ test("the console's source never turns text into markup", () => {
     );
 });
 
-test("one server responds for all datacenters, and says which are unreachable or not the expected one", async (t) => {
+test("one server responds for all datacenters, and says which are unreachable", async (t) => {
   const tokens = [{ scope: "read" as const, token: new Secret("reader") }];
   const nowhere = "http://127.0.0.1:9";
   const replicaAt = (self: number, members: readonly { id: number; peerUrl: string }[]) =>
@@ -101,16 +101,10 @@ test("one server responds for all datacenters, and says which are unreachable or
       stuck: () => (self === 2 ? [{ id: id(2, 7), sinceMs: 3_000, recoveries: 1 }] : []),
     });
   const second = await listenForPeers(t, fakeDeps({ tokens, replica: replicaAt(2, []) }));
-  const other = fakeReplica({
-    report: () => fakeReport({ self: 4 as ReplicaId, clusterId: "other" }),
-  });
-  const foreign = await listenForPeers(t, fakeDeps({ tokens, replica: other }));
   const members = [
     { id: 1, peerUrl: nowhere },
     { id: 2, peerUrl: second },
     { id: 3, peerUrl: nowhere },
-    { id: 4, peerUrl: foreign },
-    { id: 5, peerUrl: `${second}/` },
   ];
   const { app } = fakeApp({ tokens, replica: replicaAt(1, members) });
   t.after(() => app.close());
@@ -131,12 +125,8 @@ test("one server responds for all datacenters, and says which are unreachable or
       [1, true],
       [2, true],
       [null, false],
-      [null, false],
-      [null, false],
     ],
   );
-  assert.match(datacenters[3].error, /another cluster responds/);
-  assert.match(datacenters[4].error, /datacenter 2 responds/);
   assert.deepEqual(datacenters[1].own.stuck, [{ instance: "2.7", sinceMs: 3_000, recoveries: 1 }]);
 });
 

@@ -89,13 +89,8 @@ for (const database of ["Redis", "PostgreSQL"])
     });
     await t.test("later requests that need no value load none", async () => {
       assert.equal((await get("/v1/deletions?key=other")).oldestMs, 7);
-      assert.deepEqual(await search("/console/key/history?key=other"), []);
       for (const query of ["key=other", "key=b/0&version=9"])
         assert.deepEqual(await search(`/v1/history?${query}`), []);
-      assert.equal(
-        (await get("/console/key/value?key=other&position=2&version=1")).error.code,
-        "notFound",
-      );
       assert.equal((await get("/console/key?key=b/0")).versions[0].version, 2);
       assert.equal(loads(), 0);
     });
@@ -104,10 +99,6 @@ for (const database of ["Redis", "PostgreSQL"])
       async () => {
         const value = "b".repeat(VALUE_BYTES);
         assert.deepEqual([(await search("/v1/deletions?key=b/0"))[0].value, loads()], [value, 1]);
-        assert.deepEqual(
-          [(await search("/console/key/history?key=b/0"))[0].previous.valueBytes, loads()],
-          [VALUE_BYTES, 0],
-        );
         const { cursor } = (await search("/v1/history?key=b/0"))[0];
         assert.deepEqual(
           [(await get(`/v1/history?key=b/0&version=1&cursor=${cursor}`)).earlier.value, loads()],

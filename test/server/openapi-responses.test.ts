@@ -244,6 +244,7 @@ test("every operation responds as documented", async (t) => {
       phase: "settled",
       since: 5,
       detail: "",
+      steps: [],
       workflowUrl: null,
       replicas: [],
     }),

@@ -11,8 +11,6 @@ describe("admission control bounds the pages that are read from the local store"
     "/v1/history?key=a&read=local",
     "/console/keys",
     "/console/key?key=a",
-    "/console/key/history?key=a",
-    "/console/key/value?key=a&position=1&version=1",
     "/console/leases",
   ];
   for (const url of urls) {

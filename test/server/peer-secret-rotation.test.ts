@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Epoch } from "../../protocol/types.ts";
-import { type Live, live } from "../../server/access/live.ts";
+import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { textOf } from "../support/doc-blocks.ts";
 import { followVolume } from "../support/secret-volume.ts";
@@ -51,41 +51,6 @@ test("both directions work at every step of the rotation in SECURITY.md, and the
     }
   await untilRefused(outsider);
   assert.doesNotMatch(a.logged(), /restart|ooo|nnn/);
-});
-
-test("a secret file with a comment in its first line is upgraded by the changelog's step, and is not cut off silently without it", async (t) => {
-  const comment = "# the peer secret of the staging cluster";
-  const text = `${texts["old"]}`;
-  // Released builds accept every line of the file, and sign with the first.
-  const released = (lines: string[]) => live(lines.map((line) => new Secret(line)));
-  const upgraded = (lines: string[]) =>
-    followVolume(t, { EPOXY_PEER_SECRET_FILE: lines.join("\n") });
-  const send = async (from: Live<readonly Secret[]>, to: Live<readonly Secret[]>) =>
-    (
-      await (
-        await pair(t, { app: { secrets: to }, peers: { secrets: from } })
-      ).peers.request(two, health, options)
-    ).reply.kind;
-  const steps = [
-    released([comment, text]),
-    released([text, comment]),
-    upgraded([text, comment]).live.peerSecrets,
-    released([text]),
-  ];
-  for (const [i, after] of steps.slice(1).entries())
-    assert.deepEqual(
-      [await send(steps[i], after), await send(after, steps[i])],
-      ["healthOk", "healthOk"],
-      `step ${i + 1}`,
-    );
-
-  const early = upgraded([comment, text]);
-  assert.match(
-    early.settings.warnings.join(),
-    /older builds .* sign with it .* Once it is below the secret in every datacenter/,
-  );
-  assert.equal(await send(early.live.peerSecrets, steps[0]), "healthOk");
-  await assert.rejects(send(steps[0], early.live.peerSecrets), /the peers' secrets differ/);
 });
 
 test("a secret that begins with # is rotated in quotes", async (t) => {

@@ -91,7 +91,7 @@ test("streamed messages have the same traces, delays and errors as posted ones",
 });
 
 describe("messages fall back to POST without an upgrade", () => {
-  test("to a peer of an older build", async (t) => {
+  test("to a peer whose proxy drops the upgrade", async (t) => {
     const both = await pair(t);
     both.app.server.removeAllListeners("upgrade");
     const used = new Set<unknown>();

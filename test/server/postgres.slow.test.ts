@@ -41,11 +41,11 @@ const SNAPSHOT_AGE = 10_000;
 let postgres: TestPostgres;
 
 before(async () => {
-  const ca = createCa("database");
-  const { cert, key } = issue(ca, ["127.0.0.1"]);
+  const ca = await createCa("database");
+  const { cert, key } = await issue(ca, ["127.0.0.1"]);
   const files = {
     "ca.pem": ca.cert,
-    "other-ca.pem": createCa("other").cert,
+    "other-ca.pem": (await createCa("other")).cert,
     "cert.pem": cert,
     "key.pem": key,
   };
@@ -171,11 +171,7 @@ test("a server on PostgreSQL", async (t) => {
       assert.deepEqual(encrypted, [["true"]]);
       for (const path of ["/readyz", "/v1/cluster", "/console/own"])
         assert.equal(JSON.parse(await server.get(path)).store, "PostgreSQL");
-      for (const name of [
-        'epoxy_store_info{database="PostgreSQL"}',
-        "epoxy_store_writable",
-        "epoxy_redis_writable",
-      ])
+      for (const name of ['epoxy_store_info{database="PostgreSQL"}', "epoxy_store_writable"])
         assert.equal(await metric(name), 1, name);
       assert.match(
         (await epoxy("status", "--api", server.api)).stderr,

@@ -38,7 +38,7 @@ const EVERY_PROCESS = {
   epoxy_oldest_undecided_seconds: 0,
   epoxy_recoveries_total: 0,
 };
-const NAMED_SERVER = {
+const EVERY_SERVER = {
   epoxy_failures_tolerated: 1,
   epoxy_learner: 0,
   epoxy_workers: 1,
@@ -52,25 +52,21 @@ const NAMED_SERVER = {
   epoxy_watchers_limit: 1_000,
 };
 
-/**
- * Three healthy datacenters with a server and a worker each. Without `isNamed`, they have the
- * metrics of a release before `epoxy_info`.
- */
-export function healthy({ isNamed = true } = {}): Series {
+/** Three healthy datacenters with a server and a worker each. */
+export function healthy(): Series {
   const series: Series = {};
   for (const id of [1, 2, 3]) {
     for (const role of ["server", "worker"]) {
       const own: Record<string, number> = {
         ...EVERY_PROCESS,
-        ...(role === "worker" ? { epoxy_temporal_reachable: 1 } : isNamed && NAMED_SERVER),
+        ...(role === "worker" ? { epoxy_temporal_reachable: 1 } : EVERY_SERVER),
       };
-      if (isNamed)
-        own[`epoxy_info{cluster="prod",datacenter="${NAMES[id - 1]}",role="${role}",version="1"}`] =
-          1;
+      own[`epoxy_info{cluster="prod",datacenter="${NAMES[id - 1]}",role="${role}",version="1"}`] =
+        1;
       for (const peer of [1, 2, 3].filter((other) => other !== id)) {
         own[`epoxy_peer_reachable{peer="${peer}"}`] = 1;
         own[`epoxy_peer_lag_instances{peer="${peer}"}`] = 0;
-        if (isNamed) own[`epoxy_peer_info{peer="${peer}",peer_name="${NAMES[peer - 1]}"}`] = 1;
+        own[`epoxy_peer_info{peer="${peer}",peer_name="${NAMES[peer - 1]}"}`] = 1;
       }
       series[`${role}-${id}`] = Object.fromEntries(
         Object.entries(own).map(([name, value]) => [name, stays(value)]),

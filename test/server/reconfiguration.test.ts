@@ -15,6 +15,7 @@ const learning: View = {
   phase: "learning",
   since: 5,
   detail: "copying",
+  steps: [],
   workflowUrl: null,
   replicas: [],
 };
@@ -63,7 +64,14 @@ const nothing = async () => null;
 const seen = async (app: ReturnType<typeof datacenter>["app"]) =>
   (await app.inject({ url: "/v1/cluster", headers: { authorization: "Bearer reader" } })).json()
     .reconfiguration;
-const shown = { generation: 7, phase: "learning", since: 5, detail: "copying", workflowUrl: null };
+const shown = {
+  generation: 7,
+  phase: "learning",
+  since: 5,
+  detail: "copying",
+  steps: [],
+  workflowUrl: null,
+};
 
 test("a datacenter with a Temporal of its own queries the coordinator's", async (t) => {
   const url = await listening(t, 2, { id: 2, url: nowhere }, async () => learning);

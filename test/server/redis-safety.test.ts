@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Redis } from "ioredis";
-import { problemCodesOf } from "../../lib/input/legacy-messages.ts";
 import { storeProblems } from "../../server/components.ts";
 import { openStore } from "../../server/store/open.ts";
 import { createSafetyCheck, keepChecking } from "../../server/store/safety-check.ts";
@@ -45,7 +44,7 @@ test("a server whose Redis is at maxmemory is not ready and logs that once, unti
     said().join(),
     /^Redis is at its maxmemory \(\d+ bytes\) and refuses new writes: raise it with 'CONFIG SET maxmemory /,
   );
-  assert.deepEqual([problems()[0]?.code, problemCodesOf(said())], ["storeFull", ["storeFull"]]);
+  assert.equal(problems()[0]?.code, "storeFull");
   const looked = bars.length;
   await until("it was looked at again", () => bars.length > looked + 3);
   assert.deepEqual(

@@ -4,9 +4,7 @@ import { test } from "node:test";
 import { tokenOf } from "../../cli/client-credentials.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { live } from "../../server/access/live.ts";
-import { isWellFormedToken } from "../../server/access/tokens.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
-import { SETTINGS } from "../../server/settings/table.ts";
 import { configFolder } from "../support/certificates.ts";
 import { virtualClient } from "../support/clients.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
@@ -89,7 +87,7 @@ test("a wrong cap is refused without quoting it", () => {
   );
 });
 
-test("a cap on a line of its own is no token, here or at an older server", () => {
+test("a cap on a line of its own is no token", () => {
   const secretsOf = ({ tokens }) => tokens.map(({ token }) => token.reveal());
   for (const line of [
     " watchers=100",
@@ -102,9 +100,8 @@ test("a cap on a line of its own is no token, here or at an older server", () =>
     assert.deepEqual(secretsOf(settings), [SHOP], line);
     assert.match(settings.warnings.join(), /grants nothing/);
   }
-  assert.ok(!isWellFormedToken(`watchers=${SETTINGS.watchersMax.max}`));
-  const older = "watchers=0123456789abcdef";
-  assert.deepEqual(secretsOf(load(older)), [older], "a token of 0.4.0 stays valid");
+  const long = "watchers=0123456789abcdef";
+  assert.deepEqual(secretsOf(load(long)), [long], "it is long enough to be a secret");
 });
 
 test("the setting watchersMax is a whole number, by default the documented limit", () => {

@@ -1,4 +1,5 @@
 /** The overview of a cluster of the largest size, which would be too many servers for a test. */
+import { ownView } from "./own-view.ts";
 
 const MiB = 2 ** 20;
 const REGIONS = `virginia frankfurt tokyo oregon ohio california montreal calgary mexico
@@ -10,11 +11,18 @@ export function edgeOverview({ down = [] as readonly number[], here = 1 } = {}) 
   const ids = REGIONS.map((_, i) => i + 1);
   const votes = (id: number) => id <= 3;
   const statusOf = (id: number) => (votes(id) ? "active" : "learning");
-  const reconfiguration = { generation: 1, phase: "settled", since: 1, detail: "", replicas: [] };
+  const reconfiguration = {
+    generation: 1,
+    phase: "settled",
+    since: 1,
+    detail: "",
+    replicas: [],
+    steps: [],
+  };
   const ownOf = (id: number) => {
     const peers = ids.filter((peer) => peer !== id && (votes(id) || votes(peer)));
     const away = peers.filter((peer) => down.includes(peer));
-    return {
+    return ownView({
       id,
       build: "1.0.0",
       process: `p${id}`,
@@ -24,6 +32,7 @@ export function edgeOverview({ down = [] as readonly number[], here = 1 } = {}) 
       epoch: 3,
       voters: [1, 2, 3],
       problems: votes(id) ? [] : ["this replica is learning: it does not vote yet"],
+      problemCodes: votes(id) ? [] : ["notVoter"],
       peers: peers.map((peer) => ({
         id: peer,
         reachable: !away.includes(peer),
@@ -57,7 +66,7 @@ export function edgeOverview({ down = [] as readonly number[], here = 1 } = {}) 
         snapshot: null,
       },
       reconfiguration: id === 1 ? reconfiguration : null,
-    };
+    });
   };
   return {
     cluster: {
@@ -65,6 +74,7 @@ export function edgeOverview({ down = [] as readonly number[], here = 1 } = {}) 
       name: "actors",
       epoch: 3,
       format: 9,
+      store: "Redis",
       coordinator: 1,
       replica: { id: here, status: statusOf(here) },
       reconfiguration,

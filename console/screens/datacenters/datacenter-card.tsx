@@ -19,7 +19,7 @@ export function DatacenterCard({ datacenter }: Props): JSX.Element {
     ["Id", isHere ? `${id} (serves this page)` : String(id)],
     ["API address", datacenter.apiUrl],
     ["Peer address", datacenter.peerUrl],
-    ["Store", own === null ? null : (own.store ?? "Redis")],
+    ["Store", own?.store],
     ["Build", own?.build],
     [
       "Worker",
@@ -44,7 +44,7 @@ export function DatacenterCard({ datacenter }: Props): JSX.Element {
             <dd class={value == null ? "muted" : undefined}>{value ?? "Not known"}</dd>
           </div>
         ))}
-        {own?.processes !== undefined && own.processes.length > 0 && (
+        {own !== null && own.processes.length > 0 && (
           <div>
             <dt>Processes</dt>
             <dd>

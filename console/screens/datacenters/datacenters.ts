@@ -75,7 +75,7 @@ export function coordinatorProblemOf(datacenters: readonly Datacenter[]): string
   const coordinator = datacenters.find(({ isCoordinator }) => isCoordinator);
   if (coordinator?.own?.hasWorker === false)
     return `The coordinator is in ${coordinator.name}, which has no worker. Start \`epoxy worker\` there.`;
-  const failure = coordinator?.own?.advisories?.find(isWorkflowFailure);
+  const failure = coordinator?.own?.advisories.find(isWorkflowFailure);
   if (failure !== undefined) return `In ${coordinator?.name}, ${failure.message}.`;
   if (coordinator === undefined || isAvailable(coordinator)) return null;
   return `The coordinator is in ${coordinator.name}, which is not available. Bring it back, or run \`epoxy members takeover\` in another datacenter.`;

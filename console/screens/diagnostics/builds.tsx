@@ -12,7 +12,7 @@ export function Builds({ state }: { readonly state: ClusterState }): JSX.Element
   const [isOpen, setOpen] = useState(false);
   const [upgradedTo, setUpgradedTo] = useState<number | null>(null);
   const { cluster, datacenters, newestFormat } = state;
-  const { format = 1 } = cluster;
+  const { format } = cluster;
   const canUpgrade = cluster.clusterId !== null && newestFormat > format;
   const upgrade = (
     <button type="button" class="primary" onClick={() => setOpen(true)}>
@@ -45,9 +45,9 @@ export function Builds({ state }: { readonly state: ClusterState }): JSX.Element
             const server = {
               name: own == null ? "does not respond" : "server",
               build: own?.build ?? "–",
-              format: own && own.processes === undefined ? 1 : "–",
+              format: "–",
             };
-            return (own?.processes?.length ? own.processes : [server]).map((process) => (
+            return (own?.processes.length ? own.processes : [server]).map((process) => (
               <tr key={`${id} ${process.name}`}>
                 <th scope="row">{name}</th>
                 <td>{process.name}</td>

@@ -85,12 +85,12 @@ function Row({
     value == null ? "–" : format(value);
   const cells = [
     shown(rates?.writes),
-    shown(figures?.reads === undefined ? null : rates?.reads),
+    shown(figures && rates?.reads),
     shown(rates?.p50, formatDuration),
     shown(rates?.p99, formatDuration),
     shown(figures && fastPercent(figures), (percent) => `${formatCount(percent)}%`),
     shown(lag),
-    shown(figures?.usage?.keys),
+    shown(figures?.usage.keys),
   ];
   const { tone, label } = verdictOfMember(member);
   return (
@@ -126,7 +126,7 @@ function StoreUsage({
 }: {
   readonly name: string;
   readonly store: string;
-  readonly usage: Figures["usage"];
+  readonly usage: Figures["usage"] | undefined;
 }): JSX.Element {
   if (usage?.usedBytes == null) return <>{store}</>;
   const { usedBytes, capacityBytes } = usage;

@@ -122,7 +122,7 @@ export type Reconfiguration = {
   readonly since: number;
   readonly detail: string;
   /** What `detail` says, for programs. */
-  readonly steps?: readonly ReconfigurationStep[];
+  readonly steps: readonly ReconfigurationStep[];
   /** Ranges of generations that are not done, because the coordinator has dropped a request. */
   readonly dropped?: readonly { readonly from: number; readonly to: number }[];
   readonly workflowUrl: string | null;

@@ -142,11 +142,7 @@ const Reconfiguration = open("Reconfiguration", {
     description: "When the phase became or ceased to be `settled`, in milliseconds since 1970.",
   }),
   detail: Type.String(),
-  steps: Type.Optional(
-    Type.Array(ReconfigurationStep, {
-      description: "What `detail` says, for programs. Older workers omit it.",
-    }),
-  ),
+  steps: Type.Array(ReconfigurationStep, { description: "What `detail` says, for programs." }),
   dropped: Type.Optional(
     Type.Array(open("Generations", { from: Type.Integer(), to: Type.Integer() }), {
       description:

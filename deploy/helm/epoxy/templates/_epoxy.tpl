@@ -20,7 +20,7 @@ livenessProbe:
   failureThreshold: 6
 {{- /* A datacenter that has not joined is Ready, or `helm install --wait` would wait for the other releases. It responds with 503. */}}
 {{- /* So is one with a full store: equal stores fill together, and no region would have an endpoint for reads and lease renewals. */}}
-{{- /* An edge region is Ready while it serves reads. A server of 0.4.0 ignores `for`, and counts every learner as joining. */}}
+{{- /* An edge region is Ready while it serves reads. */}}
 readinessProbe:
   httpGet: { path: "/readyz?exclude=joining&tolerate=storeFull{{ if include "epoxy.isEdge" . }}&for=reads{{ end }}", port: api, scheme: HTTPS }
   periodSeconds: 2

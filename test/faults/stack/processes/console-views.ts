@@ -64,7 +64,7 @@ async function summaryAt(client: Client) {
 async function readViews({ stack, prefix, client }: Work, key: string): Promise<Shown[]> {
   const [folder, history, copies, summary] = await Promise.all([
     get(client(), `/console/keys?prefix=${encodeURIComponent(prefix)}`),
-    get(client(), `/console/key/history?key=${encodeURIComponent(key)}`),
+    get(client(), `/v1/history?preview=true&read=local&key=${encodeURIComponent(key)}`),
     get(client(), `/console/key/datacenters?key=${encodeURIComponent(key)}`),
     summaryAt(client()),
   ]);
@@ -75,7 +75,7 @@ async function readViews({ stack, prefix, client }: Work, key: string): Promise<
   const from = (route: string, rows = []) => rows.map((row) => ({ ...row, route }));
   return [
     ...from("/console/keys", folder?.rows),
-    ...from("/console/key/history", history?.versions),
+    ...from("/v1/history", history?.versions),
     ...from(
       "/console/key/datacenters",
       copies?.datacenters.flatMap(({ copy }) => copy ?? []),
