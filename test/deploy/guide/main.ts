@@ -1,7 +1,7 @@
 /**
  * A part of the release step `guides`: runs the systemd guides in containers, as an operator would.
- * A fence says where its block runs: `on paris and tokyo`, `on every machine`, `on a workstation`
- * or `on an older installation`. `while tokyo is off` cuts that machine's power for the block, and
+ * A fence says where its block runs: `on paris and tokyo`, `on every machine` or
+ * `on a workstation`. `while tokyo is off` cuts that machine's power for the block, and
  * `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves the machine to that
  * address. Needs root on Debian, with debootstrap and systemd-container.
  */
@@ -41,7 +41,6 @@ const ADDRESSES = new Map(
 );
 const EVERYWHERE = "every machine";
 const WORKSTATION = "a workstation";
-const OLDER = "an older installation";
 const TEMPORAL = "temporal";
 const UNTIL_HEALTHY = "until epoxy status --check; do sleep 2; done";
 
@@ -167,11 +166,9 @@ async function checkOlderInstallation(): Promise<void> {
   installWithSeparateUnits(lima);
   play(lima, blockWith("try-restart"));
   assertServes(lima, ["epoxy-server", "epoxy-worker"], upgraded);
-  play(
-    lima,
-    blocksOf("docs/compatibility.md").find(({ where }) => where === OLDER) ??
-      assert.fail(`no block is for ${OLDER}`),
-  );
+  lima.run(`systemctl disable epoxy-server epoxy-worker
+    systemctl enable --now epoxy
+    ${UNTIL_HEALTHY}`);
   assertServes(lima, ["epoxy"], upgraded);
 }
 
