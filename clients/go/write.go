@@ -172,7 +172,7 @@ func (c *Client) putWithTTL(
 	c.cleanUp(func(ctx context.Context) {
 		if !granted.FirstWrite.OK {
 			c.do(ctx, leaseRequest(granted.ID, "revoke"))
-		} else if <-isRead; granted.CanRelease && previous != "" && previous != granted.ID {
+		} else if <-isRead; previous != "" && previous != granted.ID {
 			c.do(ctx, leaseRequest(previous, "release?keepShort=true"))
 		}
 	})

@@ -102,7 +102,6 @@ for (const { name, key } of ways) {
 
     test("keeps its idempotency key across retries, and yields the same commands as a PUT or DELETE", async (t) => {
       const { client, seen, replica } = await connect(t, {
-        ...options,
         dropsResponse: (nth) => nth % 2 === 0,
       });
       await client.put(key, "Ada");

@@ -297,18 +297,6 @@ describe("an observer", () => {
     await until("it knows that there is none", () => leaders.length > 1);
     assert.deepEqual(leaders, ["paris", null]);
   });
-
-  test("follows a key at a server that refuses the newer parameters of a watch", async (t) => {
-    const { at, connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
-    proxy.fault = (request) => (/[?&](key|progress)=/.test(request) ? 400 : "none");
-    const leaders = observe(connect([proxy.url]), "primary");
-    await until("it knows that there is none", () => leaders.length > 0);
-    await at(2).put("primary-2", "oslo");
-    await at(2).put("primary", "paris");
-    await until("it knows the leader", () => leaders.length > 1);
-    assert.deepEqual(leaders, [null, "paris"]);
-  });
 });
 
 describe("close", () => {

@@ -134,7 +134,7 @@ async def write_with_ttl(transport: Transport, key: Data, write: Json, ttl: floa
         granted = await transport.send(Call("write", "/v1/leases", body, "firstWrite"), deadline)
     if not (result := result_of(granted["firstWrite"])):
         transport.tasks.spawn(revoke(transport, granted["id"]), cleanup=True)
-    elif granted.get("canRelease"):
+    else:
         transport.tasks.spawn(release_previous(), cleanup=True)
     return result
 
