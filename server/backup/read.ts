@@ -95,6 +95,7 @@ export function createBackupParser(name: string): {
   let number = 0;
   function takeLine(line: string): readonly BackupEntry[] {
     number++;
+    if (end !== null && line.trim() === "") return [];
     if (end !== null) throw corrupt(name, `something follows its end, in line ${number}`);
     const parsed = parse(name, line, number);
     if ("end" in parsed && number > 1) {

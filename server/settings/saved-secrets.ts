@@ -2,7 +2,6 @@
  * Reads the peer secrets, the API's tokens, the passphrases of keys and Temporal's API key from the
  * environment and files.
  */
-import { decodeText } from "../../lib/input/decode.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { PEER_SECRET_BYTES_MIN, PEER_SECRETS_MAX } from "../access/peer-signatures.ts";
 import { Secret } from "../access/secret.ts";
@@ -16,7 +15,7 @@ import {
   TOKEN_CHARACTERS_MIN,
 } from "../access/tokens.ts";
 import type { ConfigFile, ReadFile } from "./config-file.ts";
-import { lacksToken, parseTokenLine, withoutComments } from "./secret-lines.ts";
+import { lacksToken, parseTokenLine, secretLinesOf } from "./secret-lines.ts";
 import { areSameSecrets, differsFromFile, type SecretVariables } from "./secret-variables.ts";
 import { type Environment, FROM_FILE, variable } from "./sources.ts";
 import { passphraseVariable } from "./tls.ts";
@@ -93,7 +92,7 @@ function peerSecrets(
     const given = texts;
     source = "EPOXY_PEER_SECRET_FILE";
     try {
-      texts = secretsIn(readFile(path));
+      texts = secretLinesOf(readFile(path)).map((line) => line.trim());
       if (texts.length === 0) problems.push(`EPOXY_PEER_SECRET_FILE ${path} is empty`);
       else if (current.length > 0 && !areSameSecrets(given, texts))
         problems.push(differsFromFile("EPOXY_PEER_SECRET", path));
@@ -117,12 +116,6 @@ function peerSecrets(
     values: texts.map((text) => new Secret(text)),
     source: texts.length === 0 ? undefined : source,
   };
-}
-
-/** The secrets of a file, one a line. @throws InputError */
-function secretsIn(bytes: Uint8Array): string[] {
-  const lines = decodeText(bytes).split("\n");
-  return withoutComments(lines.map((line) => line.trim()).filter((line) => line !== ""));
 }
 
 /**

@@ -113,6 +113,7 @@ test("a backup that is corrupt outside of the prefix is refused, as are wrong op
 
 for (const [name, convert] of Object.entries({
   CRLF: (text) => text.replaceAll("\n", "\r\n"),
+  "a blank line at its end": (text) => `${text}\n`,
   "a byte-order mark": (text) => `\ufeff${text}`,
   "UTF-16": (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"),
 }))

@@ -182,6 +182,9 @@ describe("secrets and tokens", () => {
   test("a file of secrets in UTF-16 is read without a final newline", () =>
     assert.equal(inFile(utf16(secret)).peerSecrets[0]?.reveal(), secret));
 
+  test("a carriage return alone also ends a secret", () =>
+    assert.equal(inFile(Buffer.from(`${secret}\r${secret.toUpperCase()}`)).peerSecrets.length, 2));
+
   for (const [name, bytes, column] of [
     ["random bytes", Buffer.alloc(32, 0xe9), 1],
     ["UTF-16 without a byte-order mark", Buffer.from(secret, "utf16le"), 2],

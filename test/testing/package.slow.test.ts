@@ -62,6 +62,9 @@ test("its command behaves like epoxy dev --memory, and serves all but /docs", as
   const textAt = async (path: string) => (await fetch(url + path)).text();
   await fetch(`${url}/v1/kv/greeting`, { method: "PUT", body: "hello" });
   assert.equal(await textAt("/v1/kv/greeting"), "hello");
+  const headers = { "content-type": "application/json" };
+  const refused = await fetch(`${url}/v1/reads`, { method: "POST", headers, body: "{]" });
+  assert.match(await refused.text(), /it is not JSON: line 1, column 2/);
   assert.match(await textAt("/"), /console\.js/);
   assert.match(await textAt("/openapi.json"), /"openapi":"3/);
   assert.ok((await textAt("/console/overview")).includes(`"${version}"`));
