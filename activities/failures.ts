@@ -35,7 +35,7 @@ export async function activity<T>(body: (heartbeat: Heartbeat) => Promise<T>): P
       const final = !ERRORS[error.code].retryable && error.status < 500;
       throw ApplicationFailure.create({
         message: error.message,
-        type: error.code,
+        type: String(error.details["stepRefusal"] ?? error.code),
         nonRetryable: final,
         cause: error,
       });

@@ -62,7 +62,15 @@ export const stepRefusals = {
   storeNotEmpty: "storeNotEmpty",
   /** The settings of the datacenter that is being added contradict its name or API address. */
   settingsDiffer: "settingsDiffer",
+  /** The datacenter that is being added cannot start or stop its transfer in its own Temporal. */
+  peerWithoutTemporal: "peerWithoutTemporal",
 } as const;
+
+/** The step refusals that a peer sends as the code of a reply, each with its general error. */
+export const PEER_REFUSALS: ReadonlyMap<string, ErrorCode> = new Map([
+  [stepRefusals.peerWithoutTemporal, "notReady"],
+  [stepRefusals.storeNotEmpty, "badRequest"],
+]);
 
 /**
  * An error that a client can act on. The response body has `details` beside the code and the

@@ -11,7 +11,7 @@ import {
   verifyLinks,
 } from "../../protocol/chain.ts";
 import { timestampHour } from "../../protocol/conflict.ts";
-import { EpoxyError } from "../../protocol/errors.ts";
+import { EpoxyError, stepRefusals } from "../../protocol/errors.ts";
 import { newestAfter } from "../../protocol/format.ts";
 import {
   decodeMembers,
@@ -133,19 +133,26 @@ export async function handleBeginLearning(
     };
   const self = header.to;
   if (ctx.store.counter() > 0 && ctx.identity.replica === null) await loadIdentity(ctx);
-  const refusal = await ctx.store.transact((tx): string | null => {
+  const refuse = (message: string, code = "badRequest") =>
+    ({ kind: "refused", code, message }) as const;
+  const refusal = await ctx.store.transact((tx): PeerReply | null => {
     const known = tx.get("replica", "");
     if (known !== null) {
       const same = known.self === self && known.clusterId === header.clusterId;
       return same
         ? null
-        : `this ${ctx.store.database} holds replica ${known.self} of cluster ${known.clusterId}: a joining replica needs an empty one`;
+        : refuse(
+            `this ${ctx.store.database} holds replica ${known.self} of cluster ${known.clusterId}: a joining replica needs an empty one`,
+            stepRefusals.storeNotEmpty,
+          );
     }
     const verified = verifyLinks([], request.links, sha256, ctx.formats);
     if (verified.kind === "bad")
-      return `this build cannot read the cluster's configurations, because ${verified.reason}: start the build of the other datacenters`;
+      return refuse(
+        `this build cannot read the cluster's configurations, because ${verified.reason}: start the build of the other datacenters`,
+      );
     if (verified.kind !== "ok" || verified.chain.length === 0)
-      return "the links of the config chain in this request do not fit together";
+      return refuse("the links of the config chain in this request do not fit together");
     const { clusterId } = header;
     const incarnation = tx.get("disk", "")?.incarnation ?? ctx.identity.incarnation;
     tx.put({
@@ -162,7 +169,7 @@ export async function handleBeginLearning(
     tx.put({ kind: "chain", id: "", record: { links: verified.chain } });
     return null;
   });
-  if (refusal !== null) return { kind: "refused", code: "badRequest", message: refusal };
+  if (refusal !== null) return refusal;
   await loadIdentity(ctx);
   const { replica, chain, members } = ctx.identity;
   // A voter has nothing to learn. The workflow would start a new transfer, which would replace
@@ -177,8 +184,20 @@ export async function handleBeginLearning(
       { replica: self, cluster: request.clusterName, learnId: request.learnId },
       "this replica has its id and starts its snapshot transfer",
     );
-  await ctx.workflows.beginLearning({ learnId: request.learnId, sources: request.sources });
-  return { kind: "ok" };
+  return replyAfter(
+    ctx.workflows.beginLearning({ learnId: request.learnId, sources: request.sources }),
+  );
+}
+
+/** The reply to the coordinator after a signal to this datacenter's replica workflow. */
+export async function replyAfter(signal: Promise<void>): Promise<PeerReply> {
+  try {
+    await signal;
+    return { kind: "ok" };
+  } catch (error) {
+    if (!(error instanceof EpoxyError) || error.code !== "notReady") throw error;
+    return { kind: "refused", code: stepRefusals.peerWithoutTemporal, message: error.message };
+  }
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Reports a learner's status to the coordinator's datacenter, which may be this one. */
 
-import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";
+import { EpoxyError, ERRORS, type ErrorCode, PEER_REFUSALS } from "../../protocol/errors.ts";
 import type { PeerReply, PeerReplyOf } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { type Context, edgeMembers, membersOf, requireIdentity } from "../core/context.ts";
@@ -59,9 +59,16 @@ export function expect<K extends PeerReply["kind"]>(
   kind: K,
   from: string,
 ): PeerReplyOf<K> {
-  if (reply.kind === "refused") throw new EpoxyError(codeOf(reply.code), reply.message);
+  if (reply.kind === "refused") throw errorOf(reply);
   if (reply.kind !== kind) throw new EpoxyError("notReady", `${from} replied ${reply.kind}`);
   return reply as PeerReplyOf<K>;
+}
+
+function errorOf({ code, message }: PeerReplyOf<"refused">): EpoxyError {
+  const general = PEER_REFUSALS.get(code);
+  return general === undefined
+    ? new EpoxyError(codeOf(code), message)
+    : new EpoxyError(general, message, { stepRefusal: code });
 }
 
 function codeOf(code: string): ErrorCode {

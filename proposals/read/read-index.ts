@@ -21,7 +21,7 @@ export type Index = {
  * Every instance that the voters of a slow quorum have open, and in `globalFloor` all that they
  * have executed (PROPOSAL 61b).
  *
- * @throws EpoxyError noQuorum, notReady if too many voters are of an older build
+ * @throws EpoxyError noQuorum, notReady
  */
 export function queryOpen(ctx: Context, deadlineMs: number): Promise<Index> {
   return queryReadIndex(ctx, [], deadlineMs);
@@ -47,20 +47,19 @@ export async function queryReadIndex(
     const left = deadlineMs - ctx.clock.monotonicMs();
     if (left <= 0 || ctx.stop.signal.aborted)
       throw new EpoxyError("noQuorum", "too few datacenters responded to the read in time");
-    const index = await quorumCall<Index | "epochMoved" | "olderBuilds">(ctx, {
+    const index = await quorumCall<Index | "epochMoved">(ctx, {
       to: voters,
-      request: { kind: "readIndex", epoch, footprints: keys.map(keyFootprint) },
+      request:
+        keys.length === 0
+          ? { kind: "readIndexAll", epoch }
+          : { kind: "readIndex", epoch, footprints: keys.map(keyFootprint) },
       timeoutMs: left,
       conclude: (replies) => {
         const oks: PeerReplyOf<"readIndexOk">[] = [];
-        let older = 0;
         for (const reply of replies.values()) {
           if (reply.kind === "staleEpoch" || reply.kind === "frozen") return "epochMoved";
-          if (reply.kind !== "readIndexOk") continue;
-          if (keys.length === 0 && !reply.hasAdders) older++;
-          else oks.push(reply);
+          if (reply.kind === "readIndexOk") oks.push(reply);
         }
-        if (voters.length - older < need.slow) return "olderBuilds";
         if (oks.length < need.slow || (isVoter && replies.get(self)?.kind !== "readIndexOk"))
           return null;
         return {
@@ -72,11 +71,6 @@ export async function queryReadIndex(
       },
       shouldRetry: (reply) => reply.kind === "notVoting" || reply.kind === "refused",
     });
-    if (index === "olderBuilds")
-      throw new EpoxyError(
-        "notReady",
-        "too many datacenters run an older build, which knows no linearizable lists: upgrade them, or list locally",
-      );
     if (index !== null && index !== "epochMoved") {
       // A list waits for the instances below the floor instead, which is the voters' own prefix.
       if (!isVoter && keys.length > 0) await assertExecuted(ctx, index.globalFloor);

@@ -38,6 +38,7 @@ export type MaybeEpoch = Epoch | 0;
 export type InstanceIds = readonly InstanceId[];
 export type Voters = readonly ReplicaId[];
 export type Text = string;
+export type Json = string;
 export type IdempotencyKey = string;
 export type Hex16 = string;
 export type MaybeHex16 = string;
@@ -249,6 +250,14 @@ export function readText(bc: bare.ByteCursor): string {
 
 export function writeText(bc: bare.ByteCursor, text: string): void {
   bare.writeText(bc, text, fixedLimits.textBytesMax);
+}
+
+export function readJson(bc: bare.ByteCursor): string {
+  return bare.readText(bc, fixedLimits.codecBytesMax);
+}
+
+export function writeJson(bc: bare.ByteCursor, json: string): void {
+  bare.writeText(bc, json, fixedLimits.codecBytesMax);
 }
 
 export function readIdempotencyKey(bc: bare.ByteCursor): string {

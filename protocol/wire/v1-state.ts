@@ -6,7 +6,7 @@ import { assert, InvariantViolation, unreachable } from "../assert.ts";
 import { bucketName } from "../conflict.ts";
 import { MalformedError } from "../errors.ts";
 import type { Change, Key, KeyState, LeaseId, LeaseState, Write } from "../types.ts";
-import type * as v1 from "./generated/v1.ts";
+import type * as v1 from "./generated/v2.ts";
 import { isBucket } from "./v1-values.ts";
 
 /**

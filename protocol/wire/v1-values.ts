@@ -9,7 +9,7 @@ import { fixedLimits } from "../limits.ts";
 import type { Entry, Payload, Value } from "../types.ts";
 import { encodeWith } from "./bare.ts";
 import { cachedEncoding } from "./encoding-cache.ts";
-import * as v1 from "./generated/v1.ts";
+import * as v1 from "./generated/v2.ts";
 
 export function valueFromWire(value: v1.Value): Value {
   return value.tag === "Nop" ? "nop" : payloadFromWire(value.val);

@@ -2,10 +2,12 @@
 import { hash } from "node:crypto";
 import { PeerRefused } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
+import type { PeerReplyOf } from "../../protocol/messages.ts";
 import type { Key } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
+import { valueToJson } from "../http/json.ts";
 import { type Others, whyNot } from "./others.ts";
-import { previewOf, type ValuePreview } from "./value-preview.ts";
+import { previewBytes, type ValuePreview } from "./value-preview.ts";
 
 /** `sha256` is of the whole value, so that copies can be compared without sending them. */
 export type KeyCopy = ValuePreview & { readonly sha256: string | null };
@@ -15,9 +17,15 @@ export type CopyAt = { readonly id: number; readonly name: string; readonly isSe
 );
 type Deps = Pick<AppDeps, "replica">;
 
-export async function keyHere({ replica }: Deps, key: Key): Promise<KeyCopy> {
-  const state = await replica.read(key, "local", fixedLimits.timeoutDefaultMs);
-  return { ...previewOf(state), sha256: state.value === null ? null : hash("sha256", state.value) };
+export async function keyHere({ replica }: Deps, key: Key): Promise<PeerReplyOf<"keyCopyOk">> {
+  const { value, version } = await replica.read(key, "local", fixedLimits.timeoutDefaultMs);
+  return {
+    kind: "keyCopyOk",
+    version,
+    preview: previewBytes(value),
+    valueBytes: value?.length ?? null,
+    sha256: value === null ? null : hash("sha256", value),
+  };
 }
 
 export function keyEverywhere(
@@ -30,11 +38,10 @@ export function keyEverywhere(
     (members?.members ?? []).map(async (member): Promise<CopyAt> => {
       const place = { id: member.id, name: member.name, isServing: member.id === self };
       try {
-        const copy = (
-          place.isServing ? await keyHere(deps, key) : await others.keyAt(member, key)
-        ) as KeyCopy;
-        if (typeof copy.version !== "number")
-          throw new Error(`${member.peerUrl} sent a response that is not Epoxy's`);
+        const { version, preview, valueBytes, sha256 } = await (place.isServing
+          ? keyHere(deps, key)
+          : others.keyAt(member, key));
+        const copy = { version, value: valueToJson(preview), valueBytes, sha256 };
         return { ...place, status: "read", copy };
       } catch (error) {
         const hasResponded = place.isServing || error instanceof PeerRefused;

@@ -7,11 +7,8 @@ export function peerPath(version: number): string {
   return `/v${version}/epoxy/message`;
 }
 
-/**
- * Status queries from the servers of other datacenters. They are not part of the protocol, so the
- * path has no version.
- */
-export const QUERY_PATH = "/epoxy/question";
+/** The code of a refusal by a proxy, or by another port, that does not serve the path. */
+export const UNKNOWN_PATH = "unknownPath";
 
 /**
  * Here a connection is upgraded to a stream of messages, in the latest version that both sides

@@ -9,7 +9,7 @@ import { checkPermission } from "../access/tokens.ts";
 import { hasWorker } from "../console/has-worker.ts";
 import { type KeysPage, keyRowOf, keysPage, ROWS_MAX } from "../console/keys-page.ts";
 import { leasesView } from "../console/leases-view.ts";
-import { type Others, OWN_PATH, type OwnView, type Place } from "../console/others.ts";
+import type { Others, OwnView, Place } from "../console/others.ts";
 import { instanceEverywhere, type OverviewPart, overview } from "../console/overview.ts";
 import { cacheUnlessChanging } from "../console/recent-reconfiguration.ts";
 import { sessionView } from "../console/session-view.ts";
@@ -74,7 +74,7 @@ export function addConsoleRoutes(
       return { ...page, cursor: cursorOf(next) };
     },
   );
-  app.get(OWN_PATH, read, () => ownView(deps));
+  app.get("/console/own", read, () => ownView(deps));
   app.get("/console/overview", read, async ({ originalUrl }) => {
     const report = deps.replica.report();
     // `parseQuery` would refuse other parameters, which this route has always ignored.
@@ -99,10 +99,10 @@ export function addConsoleRoutes(
     "/console/instances/:name",
     read,
     async ({ params: { name } }, reply) => {
-      instanceIdOf(name);
+      const id = instanceIdOf(name);
       const report = deps.replica.report();
       const query = (place: Place) =>
-        place.id === report.self ? instanceHere(deps, name) : others.instanceAt(place, name);
+        place.id === report.self ? instanceHere(deps, name) : others.instanceAt(place, id);
       const datacenters = await instanceEverywhere(clusterView(report, null).replicas, query);
       return measuredPayload(reply, admission, { datacenters });
     },

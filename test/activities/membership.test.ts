@@ -3,7 +3,6 @@ import { test } from "node:test";
 import { MockActivityEnvironment } from "@temporalio/testing";
 import { createActivities } from "../../activities/index.ts";
 import { learnIdOf } from "../../protocol/members.ts";
-import { stepFailureCauseOf } from "../../workflows/details.ts";
 import { noLog as log } from "../support/log.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../workflows/support/cluster.ts";
 
@@ -82,7 +81,7 @@ test("a snapshot transfer does not register new storage for a member that a line
   assert.equal(cluster.members.members.find(({ id }) => id === 4)?.incarnation, "store-4");
 });
 
-test("the health check refuses a store that is not empty with a code, and with the words that older workflows match", async () => {
+test("the health check refuses a store that is not empty with a code", async () => {
   const { cluster, activities, run } = withLearners();
   const stores = [
     { clusterId: "another", replica: 1, incarnation: "a" },
@@ -91,9 +90,9 @@ test("the health check refuses a store that is not empty with a code, and with t
   ];
   for (const store of stores) {
     cluster.stores.set("http://new", store);
-    const { type, message } = await run(() =>
+    const { type } = await run(() =>
       activities.healthCheck({ peerUrl: "http://new", id: null }),
     ).catch((error) => error);
-    assert.deepEqual([type, stepFailureCauseOf(message)], ["storeNotEmpty", "storeNotEmpty"]);
+    assert.equal(type, "storeNotEmpty");
   }
 });

@@ -51,7 +51,7 @@ async function addBusyCounter(cluster): Promise<void> {
   const add = () => cluster.propose(2, { kind: "add", key: `${prefix}0`, delta: 1n });
   await add();
   cluster.intercept(({ from, to, request }) => {
-    if (from !== 4 || request.kind !== "readIndex") return "deliver";
+    if (from !== 4 || !request.kind.startsWith("readIndex")) return "deliver";
     if (to === 1) add().catch(() => {});
     return 30;
   });

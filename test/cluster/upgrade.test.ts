@@ -1,11 +1,11 @@
 /**
  * A rolling upgrade and its rollback. Every process of every datacenter is restarted under load,
- * from a build that speaks wire version 1 to one that speaks 1 and 2, and back. Then the cluster
+ * from a build that takes wire version 1 to one that takes 1 and 2, and back. Then the cluster
  * gets the format that only the newer build knows, which rules out a rollback. No client sees an
  * error, and no acknowledged write is lost.
  */
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -13,24 +13,23 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { bodyOf } from "../support/api.ts";
+import { postedPaths } from "../support/builds/paths.ts";
 import { type Part, startCluster, type TestCluster } from "../support/cluster.ts";
 import { eventually, hangTimeoutMs, scaled } from "../support/wait.ts";
 
 const clients = 6;
 /** Between two requests of one client. */
 const restMs = 60;
-type Spoken = {
-  readonly requests: Record<string, number>;
-  readonly replies: Record<string, number>;
-};
+const buildsOf = (...builds: string[]) =>
+  builds.map((build, i) => `dc-${i + 1} ${build}`).join("\n");
 
 describe("two builds side by side", () => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-builds-"));
   const builds = join(folder, "builds");
   let cluster: TestCluster;
   before(async () => {
-    writeFileSync(builds, "");
-    const hook = new URL("../support/builds/newer.mjs", import.meta.url).href;
+    writeFileSync(builds, buildsOf("previous", "previous", "previous"));
+    const hook = new URL("../support/builds/hook.mjs", import.meta.url).href;
     cluster = await startCluster({
       env: { NODE_OPTIONS: `--import ${hook}`, EPOXY_TEST_BUILDS: builds },
     });
@@ -40,27 +39,7 @@ describe("two builds side by side", () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  /**
-   * The sum of what processes of the newer build have decoded; one that has exited counts with its
-   * last report.
-   */
-  const spoken = (): Spoken =>
-    readdirSync(folder)
-      .filter((name) => name.startsWith("builds."))
-      .map((name) => JSON.parse(readFileSync(join(folder, name), "utf8")) as Spoken)
-      .reduce(
-        (sum, { requests, replies }) => ({
-          requests: {
-            1: (sum.requests[1] ?? 0) + (requests[1] ?? 0),
-            2: (sum.requests[2] ?? 0) + (requests[2] ?? 0),
-          },
-          replies: {
-            1: (sum.replies[1] ?? 0) + (replies[1] ?? 0),
-            2: (sum.replies[2] ?? 0) + (replies[2] ?? 0),
-          },
-        }),
-        { requests: {}, replies: {} },
-      );
+  const posts = (path: string) => postedPaths(builds).filter((each) => each === path).length;
 
   /** SIGTERM to these processes of a datacenter together; `epoxy dev` starts them again. */
   async function restart(datacenter: number, ...parts: Part[]): Promise<void> {
@@ -104,35 +83,31 @@ describe("two builds side by side", () => {
       }
       await client.close();
     });
-    const speaks = async (what: string, now: () => boolean) => eventually(what, hangTimeoutMs, now);
 
     for (const datacenter of [1, 2, 3]) {
-      writeFileSync(builds, Array.from({ length: datacenter }, (_, i) => `dc-${i + 1}`).join("\n"));
+      writeFileSync(
+        builds,
+        buildsOf(...[1, 2, 3].map((i) => (i <= datacenter ? "next" : "previous"))),
+      );
       await restart(
         datacenter,
         "worker",
         "server",
         ...(datacenter === 3 ? (["redis"] as const) : []),
       );
-      if (datacenter === 1)
-        await speaks(
-          "old to new, new to old: version 1",
-          () => (spoken().requests[1] ?? 0) > 0 && (spoken().replies[1] ?? 0) > 0,
-        );
-      if (datacenter === 2)
-        await speaks(
-          "new with new: version 2",
-          () => (spoken().requests[2] ?? 0) > 0 && (spoken().replies[2] ?? 0) > 0,
-        );
     }
+    assert.ok(posts("/v1/epoxy/message") > 0, "the older build got version 1");
     // A peer that first negotiated version 1 moves to 2 when the other side has it too.
     await eventually("all are new: nobody speaks version 1 any more", hangTimeoutMs, async () => {
-      const before = spoken();
-      await sleep(700);
-      return spoken().requests[1] === before.requests[1];
+      const before = postedPaths(builds).length;
+      // Each server and worker posts a heartbeat to each peer now and then.
+      await eventually("they post", hangTimeoutMs, () => postedPaths(builds).length >= before + 24);
+      return postedPaths(builds)
+        .slice(before)
+        .every((path) => path === "/v2/epoxy/message");
     });
 
-    writeFileSync(builds, "dc-1\ndc-3");
+    writeFileSync(builds, buildsOf("next", "previous", "next"));
     await restart(2, "server");
     const upgrade = () =>
       cluster
@@ -144,7 +119,7 @@ describe("two builds side by side", () => {
       return /"notReady".* dc-2 has server \d+ on \S+ \(\w+\) of build /.test(text);
     });
 
-    writeFileSync(builds, "dc-1\ndc-2\ndc-3");
+    writeFileSync(builds, buildsOf("next", "next", "next"));
     await restart(2, "server");
     // The heartbeats of processes that exited while their Redis was down expire after a while.
     await eventually("the cluster has the newer format", hangTimeoutMs, async () => {
@@ -164,14 +139,14 @@ describe("two builds side by side", () => {
         assert.equal(await cluster.api(datacenter).value(key), value, `${key} at dc-${datacenter}`);
 
     // An older build refuses the data, and the newer one goes on with it.
-    writeFileSync(builds, "dc-1\ndc-3");
+    writeFileSync(builds, buildsOf("next", "previous", "next"));
     cluster.signal("SIGTERM", 2, "server");
     const line =
       /^epoxy: the cluster has format \d+, and this build knows none after \d+: start .+$/m;
     await eventually("the older build says why it does not start", hangTimeoutMs, () =>
       line.test(cluster.log("dc-2-server")),
     );
-    writeFileSync(builds, "dc-1\ndc-2\ndc-3");
+    writeFileSync(builds, buildsOf("next", "next", "next"));
     await eventually("dc-2 is ready again", hangTimeoutMs, () => cluster.api(2).isReady());
   });
 });

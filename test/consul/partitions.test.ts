@@ -125,9 +125,7 @@ test("CONSUL 10a: lost and slow probes fail no read, even while the watch is sta
   const { cluster, gatewayAt } = await consulCluster(t);
   const gateway = await gatewayAt(1);
   // Progress events need the read barrier, whose request names no key.
-  cluster.intercept(({ request }) =>
-    request.kind === "readIndex" && request.footprints.length === 0 ? "lost" : "deliver",
-  );
+  cluster.intercept(({ request }) => (request.kind === "readIndexAll" ? "lost" : "deliver"));
   let probes = 0;
   gateway.beforeEach(
     (text) =>
@@ -153,7 +151,7 @@ test("CONSUL 3d: a stale transaction reads a snapshot, and one that writes ignor
   const { cluster, gatewayAt } = await consulCluster(t);
   const gateway = await gatewayAt(1);
   // The gateway suspects the quorum, although writes still commit.
-  cluster.intercept(({ request }) => (request.kind === "readIndex" ? "lost" : "deliver"));
+  cluster.intercept(({ request }) => (request.kind.startsWith("readIndex") ? "lost" : "deliver"));
   gateway.beforeEach((text, request) => {
     if (text.includes(".consul/probe")) request.url += "/unknown";
     return false;
@@ -262,9 +260,7 @@ test("CONSUL 10b: with a quorum, stale requests report a leader, and only local 
   }
 
   // Only the watch's read barrier is lost.
-  cluster.intercept(({ request }) =>
-    request.kind === "readIndex" && request.footprints.length === 0 ? "lost" : "deliver",
-  );
+  cluster.intercept(({ request }) => (request.kind === "readIndexAll" ? "lost" : "deliver"));
   await sleep(6_000);
   const [hasLeader, ageMs] = stalenessOf(await gateway.get("p/first?stale"));
   assert.ok(hasLeader === "true" && ageMs > 5_000, `${hasLeader}, ${ageMs} ms`);

@@ -13,6 +13,7 @@ import { learners } from "./learners.ts";
 import { leases } from "./leases.ts";
 import { lift } from "./lift.ts";
 import { lists } from "./lists.ts";
+import { wireVersions } from "./wire-versions.ts";
 import { loadShedding } from "./load-shedding.ts";
 import { locks } from "./locks.ts";
 import { maximumAge } from "./maximum-age.ts";
@@ -40,6 +41,7 @@ export const mutants: readonly Mutant[] = [
   ...BACKOFF_MUTANTS,
   ...standby,
   ...loadShedding,
+  ...wireVersions,
   ...knownPitfalls,
   ...lists,
   ...learners,

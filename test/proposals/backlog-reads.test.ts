@@ -34,7 +34,9 @@ test("concurrent reads and lists share their scans of a backlog", async (t) => {
   await cluster.start(3, { store });
   await virtualClock.sleep(2_000);
   cluster.intercept(({ from, to, request }) =>
-    [from, to].includes(3) && !["sync", "readIndex"].includes(request.kind) ? "lost" : "deliver",
+    [from, to].includes(3) && !["sync", "readIndex", "readIndexAll"].includes(request.kind)
+      ? "lost"
+      : "deliver",
   );
   for (let i = 0; i < 40; i++) await cluster.propose(1, set("k", `${i}`));
   for (const spy of [scans, reads]) spy.mock.resetCalls();

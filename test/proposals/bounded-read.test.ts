@@ -87,12 +87,12 @@ describe("a partitioned reader", () => {
     const cluster = await formed(t);
     for (const datacenter of [1, 2])
       delayReplies(cluster, datacenter, ({ requests }) =>
-        requests[0]?.kind === "readIndex" ? 350 : 0,
+        requests[0]?.kind.startsWith("readIndex") ? 350 : 0,
       );
     const reader = await startReader(cluster, 900);
     await sleep(1_000);
     cluster.intercept(({ from, to, request }) =>
-      (from === 3 || to === 3) && request.kind !== "readIndex" ? "lost" : "deliver",
+      (from === 3 || to === 3) && !request.kind.startsWith("readIndex") ? "lost" : "deliver",
     );
     await cluster.propose(1, set("k", "new"));
     await sleep(201);
@@ -220,7 +220,7 @@ describe("the barriers", () => {
     const cluster = await formed(t, { limits: { syncEveryMs: 1_000 } });
     let barriers = 0;
     cluster.intercept(({ from, to, request }) => {
-      if (from === 3 && to === 1 && request.kind === "readIndex") barriers++;
+      if (from === 3 && to === 1 && request.kind === "readIndexAll") barriers++;
       return "deliver";
     });
     const barriersIn = async (ms: number) => {

@@ -63,8 +63,7 @@ async function startReader(t: TestContext, keys: readonly string[]) {
   await Promise.all(keys.map((key) => cluster.propose(3, set(key, key))));
   await until("reads are local", async () => (await modes.bounded(replica, keys[0])) !== null);
   cluster.intercept(({ from, to, request }) => {
-    if (from === 3 && to === 1 && request.kind === "readIndex" && request.footprints.length > 0)
-      probe.readIndexes++;
+    if (from === 3 && to === 1 && request.kind === "readIndex") probe.readIndexes++;
     return "deliver";
   });
   Object.assign(probe, { reads: [], uptimeReadings: 0 });

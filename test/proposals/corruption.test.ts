@@ -172,7 +172,7 @@ describe("a replica with a corrupt record", () => {
     await until("it has found an intact majority", () =>
       /damaged record.*epoxy members rejoin/.test(cluster.replica(3).report().problems[0]),
     );
-    const recover = { kind: "readIndex", epoch: 1, footprints: [] } as never;
+    const recover = { kind: "readIndexAll", epoch: 1 } as never;
     const header = cluster.replica(1).header(3 as never);
     const { replies } = await cluster.replica(3).handle({ header, requests: [recover] });
     assert.equal(replies[0]?.kind, "refused", "it does not vote");

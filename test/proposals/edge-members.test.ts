@@ -237,7 +237,7 @@ test("PROPOSAL 61a: no optimistic read takes a purged key from a promoted learne
   await setVoters([1, 2, 3, 4]);
   // It responds to reads, but cannot catch up.
   cluster.intercept(({ from, to, request }) =>
-    from === 4 || (to === 4 && request.kind !== "readIndex") ? "lost" : "deliver",
+    from === 4 || (to === 4 && !request.kind.startsWith("readIndex")) ? "lost" : "deliver",
   );
   await cluster.start(4);
   assert.equal(await cluster.local(4, "k"), "old");

@@ -75,7 +75,7 @@ test("60a: a learner that has missed its removal returns no stale value", async 
   await virtualClock.sleep(3_000);
   for (const server of unaware) server.hasPeerPort = true;
   cluster.intercept(({ from, to, request }) =>
-    (from === 4 || to === 4) && request.kind !== "readIndex" ? "lost" : "deliver",
+    (from === 4 || to === 4) && !request.kind.startsWith("readIndex") ? "lost" : "deliver",
   );
   cluster.heal();
   await assert.rejects(cluster.read(4, "k"), {
@@ -152,7 +152,7 @@ test("61: a learner reads a quiet counter, and sends the reader of a busy one to
   // An add completes while each query is in transit.
   let queries = 0;
   cluster.intercept(({ from, to, request }) => {
-    if (from !== 4 || request.kind !== "readIndex") return "deliver";
+    if (from !== 4 || !request.kind.startsWith("readIndex")) return "deliver";
     if (to === 1 && ++queries) void cluster.propose(2, add(1n));
     return 30;
   });

@@ -34,7 +34,7 @@ const listed = async (cluster: MemoryCluster, datacenter: number, more: Partial<
     ]),
   );
 const isQuery = ({ kind }: PeerRequest) =>
-  kind === "readIndex" || kind === "sync" || kind === "downloadInstances";
+  kind.startsWith("readIndex") || kind === "sync" || kind === "downloadInstances";
 
 describe("a linearizable list", () => {
   test("has each write that was acknowledged before, also of keys that are new here", async (t) => {
@@ -121,11 +121,12 @@ describe("a linearizable list", () => {
     await cluster.propose(2, add);
     const requests: string[] = [];
     cluster.intercept(({ from, request }) => {
-      if (from === 1 && request.kind === "readIndex") requests.push(request.footprints.join());
+      if (from === 1 && request.kind.startsWith("readIndex"))
+        requests.push(request.footprints?.join() ?? "all");
       return "deliver";
     });
     assert.deepEqual(await listed(cluster, 1), { "a/sum": "1", "a/text": "1" });
-    assert.deepEqual([...new Set(requests)], ["", "ka/sum"]);
+    assert.deepEqual([...new Set(requests)], ["all", "ka/sum"]);
   });
 
   test("has every add that was acknowledged before", async (t) => {

@@ -28,9 +28,9 @@ function payloadOf(valueBytes: number): Payload {
 }
 
 const messageOf = (payload: Payload) =>
-  encodeRequest(1, { header: requestHeader, requests: [{ ...preAccept, payload }] });
+  encodeRequest(2, { header: requestHeader, requests: [{ ...preAccept, payload }] });
 const payloadIn = (message: Uint8Array) =>
-  (decodeRequest(1, message).requests[0] as PeerRequestOf<"preAccept">).payload;
+  (decodeRequest(2, message).requests[0] as PeerRequestOf<"preAccept">).payload;
 const recordOf = (payload: Payload) =>
   encodeRecord("instance", { ...blankInstance(preAccept.epoch, preAccept.id), value: payload });
 

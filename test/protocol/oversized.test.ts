@@ -32,5 +32,5 @@ test("a payload has room for a full batch and its version floor, but not for tho
   const preAcceptUpToEntries = "000000000000010001010100";
   const length16384 = "808001";
   const bytes = Buffer.from(preAcceptUpToEntries + length16384 + "0000".repeat(16_384), "hex");
-  assert.throws(() => decodeRequest(1, bytes), /the list is too long/);
+  assert.throws(() => decodeRequest(2, bytes), /the list is too long/);
 });

@@ -7,6 +7,7 @@ import { describe, test } from "node:test";
 import { MalformedError } from "../../protocol/errors.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
+import { isQuery } from "../../protocol/messages.ts";
 import type { RecordKind } from "../../protocol/types.ts";
 import {
   decodeChange,
@@ -19,6 +20,7 @@ import {
   decodeRequest,
   encodeReply,
   encodeRequest,
+  SUPPORTED_VERSIONS,
 } from "../../protocol/wire/versioned.ts";
 import { anyReplyEnvelope, anyRequestEnvelope } from "../support/arbitraries.ts";
 import { fc } from "../support/fast-check.ts";
@@ -32,10 +34,11 @@ import {
   replyHeader,
   requestExamples,
   requestHeader,
+  v2ReplyExamples,
 } from "../support/wire-examples.ts";
 
 /** test/more-cases.slow.test.ts runs more. */
-const mutations = Number(process.env.MUTATIONS ?? 5_000);
+const mutations = Number(process.env.MUTATIONS ?? 10_000);
 
 /** `again` decodes and encodes: the same bytes come out, where the encoding is canonical. */
 type Target = {
@@ -44,12 +47,38 @@ type Target = {
   readonly canonical: boolean;
 };
 
-// A clone is really encoded again. The decoded payload itself would be copied from the encoding
-// cache.
-const requestAgain = (bytes: Uint8Array) =>
-  encodeRequest(1, structuredClone(decodeRequest(1, bytes)));
-const replyAgain = (bytes: Uint8Array) =>
-  encodeReply(1, structuredClone(decodeReply(1, bytes, [])));
+function messageTargets(version: number): Target[] {
+  // A clone is really encoded again. The decoded payload itself would be copied from the encoding
+  // cache.
+  const requestAgain = (bytes: Uint8Array) =>
+    encodeRequest(version, structuredClone(decodeRequest(version, bytes)));
+  const replyAgain = (bytes: Uint8Array) =>
+    encodeReply(version, structuredClone(decodeReply(version, bytes, [])));
+  const requests = Object.values(requestExamples);
+  const replies = Object.values({ ...replyExamples, ...(version > 1 && v2ReplyExamples) });
+  return [
+    ...[
+      ...requests.map((request) => ({ header: requestHeader, requests: [request] })),
+      { header: learnerHeader, requests },
+      ...fc.sample(anyRequestEnvelope, { seed, numRuns: 200 }),
+    ].map(({ header, requests }) => ({
+      bytes: encodeRequest(version, {
+        header,
+        requests: requests.filter((request) => version > 1 || !isQuery(request)),
+      }),
+      again: requestAgain,
+      canonical: true,
+    })),
+    ...[
+      ...replies.map((reply) => ({ header: replyHeader, replies: [reply] })),
+      ...fc.sample(anyReplyEnvelope, { seed, numRuns: 200 }),
+    ].map((envelope) => ({
+      bytes: encodeReply(version, envelope),
+      again: replyAgain,
+      canonical: true,
+    })),
+  ];
+}
 
 function recordTargets<K extends RecordKind>(kind: K): Target[] {
   const again = (bytes: Uint8Array) =>
@@ -63,23 +92,7 @@ function recordTargets<K extends RecordKind>(kind: K): Target[] {
 }
 
 const targets: Target[] = [
-  ...Object.values(requestExamples).map((request) =>
-    encodeRequest(1, { header: requestHeader, requests: [request] }),
-  ),
-  encodeRequest(1, { header: learnerHeader, requests: Object.values(requestExamples) }),
-  ...fc
-    .sample(anyRequestEnvelope, { seed, numRuns: 200 })
-    .map((envelope) => encodeRequest(1, envelope)),
-].map((bytes) => ({ bytes, again: requestAgain, canonical: true }));
-targets.push(
-  ...[
-    ...Object.values(replyExamples).map((reply) =>
-      encodeReply(1, { header: replyHeader, replies: [reply] }),
-    ),
-    ...fc
-      .sample(anyReplyEnvelope, { seed, numRuns: 200 })
-      .map((envelope) => encodeReply(1, envelope)),
-  ].map((bytes) => ({ bytes, again: replyAgain, canonical: true })),
+  ...SUPPORTED_VERSIONS.flatMap(messageTargets),
   ...recordExamples.reports.map(({ members }) => ({
     bytes: encodeReply(1, { header: replyHeader, replies: [{ kind: "reportsOk", members }] }),
     again: (bytes) => encodeReply(1, decodeReply(1, bytes, [requestExamples.reports])),
@@ -92,7 +105,7 @@ targets.push(
     again: (bytes) => encodeChange(decodeChange(bytes)),
     canonical: true,
   },
-);
+];
 
 test(`${mutations} mutated messages and records decode or throw MalformedError: SEED=${seed}`, () => {
   const random = randomOf(seed);
@@ -175,13 +188,16 @@ describe("messages with huge lengths take little time and memory", () => {
       name: "a download of a million ranges",
       bytes: bombOf(`${header}0108${uint(1_000_000)}`, "010101"),
     },
+    { name: "a million founders", bytes: bombOf(`${header}011d00${uint(1_000_000)}`, "0000") },
     { name: "varints that do not end", bytes: bombOf(header, "ff") },
   ];
   for (const { name, bytes } of bombs) {
     test(name, () => {
       const before = process.memoryUsage().rss;
-      assert.throws(() => decodeRequest(1, bytes), MalformedError);
-      assert.throws(() => decodeReply(1, bytes, []), MalformedError);
+      for (const version of SUPPORTED_VERSIONS) {
+        assert.throws(() => decodeRequest(version, bytes), MalformedError);
+        assert.throws(() => decodeReply(version, bytes, []), MalformedError);
+      }
       assert.ok(process.memoryUsage().rss - before < 200 * 1024 * 1024);
     });
   }

@@ -56,7 +56,7 @@ describe("encoding round-trips", () => {
   test("requests", () => {
     fc.assert(
       fc.property(anyRequestEnvelope, (envelope) =>
-        assert.deepEqual(decodeRequest(1, encodeRequest(1, envelope)), envelope),
+        assert.deepEqual(decodeRequest(2, encodeRequest(2, envelope)), envelope),
       ),
       { numRuns },
     );
@@ -64,7 +64,7 @@ describe("encoding round-trips", () => {
   test("replies", () => {
     fc.assert(
       fc.property(anyReplyEnvelope, (envelope) =>
-        assert.deepEqual(decodeReply(1, encodeReply(1, envelope), []), envelope),
+        assert.deepEqual(decodeReply(2, encodeReply(2, envelope), []), envelope),
       ),
       { numRuns },
     );
@@ -117,7 +117,7 @@ describe("sizes", () => {
     test(`a value of ${size} bytes round-trips`, () => {
       const value = new Uint8Array(size).map((_, i) => i % 251);
       const envelope = envelopeOf(preAcceptOf({ kind: "set", key: "k" as Key, value }));
-      assert.deepEqual(decodeRequest(1, encodeRequest(1, envelope)), envelope);
+      assert.deepEqual(decodeRequest(2, encodeRequest(2, envelope)), envelope);
       assert.deepEqual(
         decodeRecord("value", encodeRecord("value", { value, version: 1 }), defaultFormats),
         { value, version: 1 },
@@ -127,7 +127,7 @@ describe("sizes", () => {
   test("long text and text with a byte order mark round-trip", () => {
     for (const argument of ["\ufeffx", `\ufeff${"\u{1f600}".repeat(10_000)}`, "\u0000"]) {
       const envelope = envelopeOf({ kind: "coordinatorRequest", name: "", argument });
-      assert.deepEqual(decodeRequest(1, encodeRequest(1, envelope)), envelope);
+      assert.deepEqual(decodeRequest(2, encodeRequest(2, envelope)), envelope);
     }
   });
   test("one more than the maximum is refused before it is sent", () => {
@@ -140,12 +140,12 @@ describe("sizes", () => {
       { kind: "kvGet", key: "k".repeat(fixedLimits.keyBytesMax + 1) as Key },
     ];
     for (const request of tooMuch)
-      assert.throws(() => encodeRequest(1, envelopeOf(request)), InvariantViolation);
+      assert.throws(() => encodeRequest(2, envelopeOf(request)), InvariantViolation);
     const many = Array.from(
       { length: fixedLimits.peerRequestsMax + 1 },
       () => requestExamples.healthCheck,
     );
-    assert.throws(() => encodeRequest(1, envelopeOf(...many)), InvariantViolation);
+    assert.throws(() => encodeRequest(2, envelopeOf(...many)), InvariantViolation);
   });
   test("a payload that is the owner's own is stored once", () => {
     const [record] = recordExamples.instance;
@@ -214,7 +214,7 @@ describe("out-of-range values are never encoded", () => {
   ];
   for (const { name, request } of cases) {
     test(name, () =>
-      assert.throws(() => encodeRequest(1, envelopeOf(request)), InvariantViolation),
+      assert.throws(() => encodeRequest(2, envelopeOf(request)), InvariantViolation),
     );
   }
   test("too many commands in one entry, those of transactions counted", () => {
@@ -229,9 +229,9 @@ describe("out-of-range values are never encoded", () => {
         ...preAcceptOf(get),
         payload: { seq: 0, entries: [{ commands, idempotency: null }] },
       } as PeerRequest);
-    assert.throws(() => encodeRequest(1, of([txn, txn, get])), InvariantViolation);
+    assert.throws(() => encodeRequest(2, of([txn, txn, get])), InvariantViolation);
     const most = of([txn, txn]);
-    assert.deepEqual(decodeRequest(1, encodeRequest(1, most)), most);
+    assert.deepEqual(decodeRequest(2, encodeRequest(2, most)), most);
   });
   test("a record that is not replicated, in a change", () => {
     const write: Write = { kind: "slots", id: "", record: null };
@@ -242,9 +242,9 @@ describe("out-of-range values are never encoded", () => {
 describe("versions", () => {
   test("an unknown one is refused with those that are known", () => {
     const attempts = [
-      () => decodeRequest(2, new Uint8Array()),
+      () => decodeRequest(3, new Uint8Array()),
       () => decodeReply(0, new Uint8Array(), []),
-      () => encodeRequest(2, envelopeOf()),
+      () => encodeRequest(3, envelopeOf()),
       () => encodeReply(Number.NaN, { header: replyHeader, replies: [] }),
     ];
     for (const attempt of attempts) {
@@ -275,10 +275,10 @@ test("decoded values share no memory with their input", () => {
   const envelope = envelopeOf(requestExamples.preAccept);
   const bytes = Buffer.concat([
     Buffer.from("before"),
-    encodeRequest(1, envelope),
+    encodeRequest(2, envelope),
     Buffer.from("after"),
   ]).subarray(6, -5);
-  const decoded = decodeRequest(1, bytes);
+  const decoded = decodeRequest(2, bytes);
   bytes.fill(0);
   assert.deepEqual(decoded, envelope);
 });

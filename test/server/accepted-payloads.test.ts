@@ -7,7 +7,7 @@ import { text as readText } from "node:stream/consumers";
 import { test } from "node:test";
 import { samePayload } from "../../protocol/value.ts";
 import { decodeWith } from "../../protocol/wire/bare.ts";
-import { readPayload } from "../../protocol/wire/generated/v1.ts";
+import { readPayload } from "../../protocol/wire/generated/v2.ts";
 import { encodePayload } from "../../protocol/wire/v1-values.ts";
 import { fc } from "../support/fast-check.ts";
 import { requestTexts } from "../support/request-texts.ts";

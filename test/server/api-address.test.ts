@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { describe, test } from "node:test";
 import { PeerRefused } from "../../proposals/ports.ts";
-import { UNKNOWN_PATH } from "../../server/console/others.ts";
+import { UNKNOWN_PATH } from "../../server/peers/paths.ts";
 import { apiAddressProblemOf } from "../../server/routes/members/api-address.ts";
 import { queryMismatch } from "../../server/routes/members/candidate.ts";
 import { freePort } from "../support/ports.ts";

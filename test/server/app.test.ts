@@ -283,7 +283,7 @@ describe("rejected on every route", () => {
     {
       name: "the peers' path",
       method: "POST",
-      url: "/v1/epoxy/message",
+      url: "/v2/epoxy/message",
       status: 404,
       code: "notFound",
     },

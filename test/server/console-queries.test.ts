@@ -136,7 +136,7 @@ test("a report has the offset of its datacenter's clock, and a slow response is 
   const offsetBetween = async (sentMs: number, receivedMs: number) => {
     const readings = [sentMs];
     const clock = {
-      monotonicMs: () => 0,
+      ...steadyClock,
       wallMs: () => theirMs + (readings.shift() ?? receivedMs),
     };
     const others = createOthers({

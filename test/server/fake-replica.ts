@@ -132,10 +132,9 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
     },
     handle: missing,
     header: (to) => {
-      const { clusterId, self, incarnation } = report();
-      return { clusterId: clusterId ?? "", from: self ?? 0, to, incarnation } as ReturnType<
-        Replica["header"]
-      >;
+      const id = "0".repeat(32);
+      const { self, epoch } = report();
+      return { clusterId: id, from: self ?? 0, to, incarnation: id, epoch, counter: 0 };
     },
     refusal: () => null,
     assertPermits(activity) {

@@ -133,7 +133,7 @@ describe("CORS", () => {
 
 test("the peer port rejects requests from pages of other sites", async () => {
   const app = buildPeerApp(fakePeerDeps(async () => assert.fail("it was handled")));
-  const message = { method: "POST", url: "/v1/epoxy/message", payload: "x" } as const;
+  const message = { method: "POST", url: "/v2/epoxy/message", payload: "x" } as const;
   assert.equal(
     (
       await app.inject({

@@ -43,9 +43,9 @@ for (const kind of [
   });
 }
 
-test("the requests that travel as SnapshotChanges share its limit", () => {
+test("the other slow requests may be in a message only once", () => {
   for (const kind of ["reports", "storeFull", "endDigest", "inspect"]) {
-    const requests = [requestExamples.snapshotChanges, requestExamples[kind]];
+    const requests = [requestExamples[kind], requestExamples[kind]];
     assert.throws(() => checkLargeReplies(requests), { code: "badRequest" }, kind);
   }
 });

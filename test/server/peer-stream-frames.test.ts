@@ -68,7 +68,7 @@ function opening(secrets: readonly Secret[]): Record<string, string> {
   return {
     connection: "upgrade",
     upgrade: STREAM_PROTOCOL,
-    "epoxy-versions": "1,99",
+    "epoxy-versions": "2,99",
     ...signPeerRequest({
       secrets,
       path: STREAM_PATH,
@@ -228,7 +228,7 @@ test("backpressure stops a sender that never stops", async (t) => {
 test("upgrades to other protocols are ignored, as HTTP requires", async (t) => {
   const { port, envelopes } = await pair(t);
   const body = encodeRequest(LATEST_VERSION, { header: header(two), requests: [small] });
-  const path = "/v1/epoxy/message";
+  const path = "/v2/epoxy/message";
   for (let i = 0; i < 2; i++) {
     const headers = {
       connection: "Upgrade, HTTP2-Settings",

@@ -1,53 +1,71 @@
-/**
- * The peer port of a build with two wire versions: each response has the version of its request.
- */
+/** How two datacenters agree on a version of the peer messages. */
 import assert from "node:assert/strict";
-import { register } from "node:module";
-import { test } from "node:test";
-import type { ReplyEnvelope, RequestEnvelope } from "../../protocol/messages.ts";
-import type { Epoch, Key, ReplicaId } from "../../protocol/types.ts";
+import { describe, test } from "node:test";
+import { decodeReply, encodeRequest } from "../../protocol/wire/versioned.ts";
+import { peerPath } from "../../server/peers/paths.ts";
+import { pathProxy } from "../support/path-proxy.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { header, health, pair, replyEnvelope, two } from "./peer-pair.ts";
 
-// From here on protocol/wire/versioned.ts is that of a newer build, so what uses it is loaded after
-// this.
-register("../support/builds/newer-loader.mjs", import.meta.url);
-const { decodeReply, encodeRequest, LATEST_VERSION } = await import(
-  "../../protocol/wire/versioned.ts"
-);
-const { buildPeerApp } = await import("../../server/peers/port.ts");
-const { fakePeerDeps } = await import("./fake-replica.ts");
+const options = { timeoutMs: 30_000 };
+const [V1, V2] = [peerPath(1), peerPath(2)];
 
-const incarnation = "00000000000000000000000000000002";
-const query: RequestEnvelope = {
-  header: {
-    clusterId: incarnation,
-    from: 1 as ReplicaId,
-    to: 2 as ReplicaId,
-    incarnation,
-    epoch: 1 as Epoch,
-    counter: 5,
-  },
-  requests: [{ kind: "kvGet", key: "k" as Key }],
-};
-const result: ReplyEnvelope = {
-  header: { from: 2 as ReplicaId, incarnation, epoch: 1 as Epoch, status: "active", counter: 9 },
-  replies: [{ kind: "kvValue", value: null, version: 7 }],
-};
-
-test("the newer build is in place", () => assert.equal(LATEST_VERSION, 2));
-
-for (const version of [1, 2]) {
+for (const version of [1, 2])
   test(`version ${version} gets a response in version ${version}`, async (t) => {
-    const app = buildPeerApp(fakePeerDeps(async () => result));
-    t.after(() => app.close());
-    const response = await app.inject({
-      method: "POST",
-      url: `/v${version}/epoxy/message`,
-      headers: { "content-type": "application/octet-stream" },
-      payload: Buffer.from(encodeRequest(version, query)),
-    });
-    assert.equal(response.statusCode, 200);
-    assert.deepEqual(decodeReply(version, response.rawPayload, []).replies, result.replies);
+    // The two versions have other bytes for this reply.
+    const replies = [{ kind: "storeFullOk", isFull: true }] as const;
+    const requests = [{ kind: "storeFull" }] as const;
+    const { app } = await pair(t, { handle: async () => replyEnvelope(replies) });
+    const payload = Buffer.from(encodeRequest(version, { header: header(two), requests }));
+    const response = await app.inject({ method: "POST", url: peerPath(version), payload });
+    assert.deepEqual(decodeReply(version, response.rawPayload, requests).replies, replies);
     // A request in an older version learns that there is a newer one.
     assert.equal(response.headers["epoxy-versions"], version < 2 ? "1,2" : undefined);
   });
-}
+
+describe("behind a proxy that passes on only the path of version 1", () => {
+  async function proxied(t, status = 404) {
+    const time = { aheadMs: 0 };
+    const clock = { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + time.aheadMs };
+    const warnings = [];
+    const log = { warn: ({ path }) => path && warnings.push(path), child: () => log };
+    const { peers, url } = await pair(t, { peers: { clock, log } });
+    const allowed = [V1];
+    const proxy = await pathProxy(t, url, allowed, status);
+    peers.setAddresses(new Map([[two, proxy.url]]));
+    const send = async () => (await peers.request(two, health, options)).reply.kind;
+    return { send, paths: proxy.paths, allowed, time, warnings };
+  }
+
+  for (const status of [401, 403, 404, 405])
+    test(`a message that gets ${status} is sent again in version 1`, async (t) => {
+      assert.equal(await (await proxied(t, status)).send(), "healthOk");
+    });
+
+  test("a message that gets 502 is not sent again, since it may have arrived", async (t) => {
+    const { send, paths } = await proxied(t, 502);
+    await assert.rejects(send(), /HTTP 502/);
+    assert.deepEqual(paths, [V2]);
+  });
+
+  test("later messages are sent only once", async (t) => {
+    const { send, paths } = await proxied(t);
+    for (let i = 0; i < 3; i++) await send();
+    assert.deepEqual(paths, [V2, V1, V1, V1]);
+  });
+
+  test("the log names the path to pass on", async (t) => {
+    const { send, warnings } = await proxied(t);
+    await Promise.all([send(), send()]);
+    assert.deepEqual(warnings, [V2]);
+  });
+
+  test("version 2 is used a minute after the proxy was corrected", async (t) => {
+    const { send, paths, allowed, time } = await proxied(t);
+    await send();
+    allowed.push(V2);
+    time.aheadMs = 60_000;
+    for (let i = 0; i < 3; i++) await send();
+    assert.deepEqual(paths, [V2, V1, V1, V2, V2]);
+  });
+});

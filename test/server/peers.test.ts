@@ -350,7 +350,7 @@ describe("the peer port refuses", () => {
   for (const {
     name,
     method = "POST",
-    url = "/v1/epoxy/message",
+    url = "/v2/epoxy/message",
     headers = {},
     payload,
     status,
@@ -366,7 +366,7 @@ describe("the peer port refuses", () => {
       });
       assert.equal(response.statusCode, status, response.body);
       assert.equal(response.json().error.code, code);
-      if (code === "unsupportedVersion") assert.deepEqual(response.json().versions, [1]);
+      if (code === "unsupportedVersion") assert.deepEqual(response.json().versions, [1, 2]);
       assert.equal(envelopes.length, 0);
     });
   }
@@ -451,13 +451,13 @@ describe("signed messages", () => {
   test("a tampered body, path or sender is rejected", async (t) => {
     const { app, envelopes } = await pair(t, { app: { secrets: [secret] } });
     const body = encodeRequest(LATEST_VERSION, { header: header(two), requests: [health] });
-    const sign = (sender: RequestHeader, path = "/v1/epoxy/message") =>
+    const sign = (sender: RequestHeader, path = "/v2/epoxy/message") =>
       signPeerRequest({ secrets: [secret], path, sender, wallMs: Date.now(), body });
     const post = async (headers: Record<string, string>, payload: Uint8Array = body) =>
       (
         await app.inject({
           method: "POST",
-          url: "/v1/epoxy/message",
+          url: "/v2/epoxy/message",
           headers: { "content-type": "application/octet-stream", ...headers },
           payload: Buffer.from(payload),
         })
@@ -469,7 +469,7 @@ describe("signed messages", () => {
       ),
       401,
     );
-    assert.equal(await post(sign(header(two), "/v2/epoxy/message")), 401);
+    assert.equal(await post(sign(header(two), "/v1/epoxy/message")), 401);
     assert.equal(await post({ ...sign(header(two)), "epoxy-from": "3" }), 401);
     // Signed by a member, but the message inside speaks as another.
     assert.equal(await post(sign({ ...header(two), from: 3 as ReplicaId })), 403);
@@ -489,7 +489,7 @@ test("a signed message that changes members is taken once, and a retry is signed
     });
     const signed = signPeerRequest({
       secrets: [secret],
-      path: "/v1/epoxy/message",
+      path: "/v2/epoxy/message",
       sender: header(two),
       wallMs,
       body,
@@ -503,7 +503,7 @@ test("a signed message that changes members is taken once, and a retry is signed
   const post = async ({ headers, payload }: ReturnType<typeof messageOf>) => {
     const response = await app.inject({
       method: "POST",
-      url: "/v1/epoxy/message",
+      url: "/v2/epoxy/message",
       headers,
       payload,
     });
@@ -595,13 +595,13 @@ test("--wan: half the round trip at each sender, by name or by URL", async (t) =
 
 test("the port responds in the reply's own version", async (t) => {
   const { app } = await pair(t);
-  const payload = Buffer.from(encodeRequest(1, { header: header(two), requests: [kvGet("a")] }));
+  const payload = Buffer.from(encodeRequest(2, { header: header(two), requests: [kvGet("a")] }));
   const response = await app.inject({
     method: "POST",
-    url: "/v1/epoxy/message",
+    url: "/v2/epoxy/message",
     headers: { "content-type": "application/octet-stream" },
     payload,
   });
   assert.equal(response.headers["content-type"], "application/octet-stream");
-  assert.equal(decodeReply(1, response.rawPayload, []).replies[0]?.kind, "kvValue");
+  assert.equal(decodeReply(2, response.rawPayload, []).replies[0]?.kind, "kvValue");
 });

@@ -316,6 +316,20 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
     names: few(anyKey),
   }),
   variant("snapshotChanges", { after: anyText }),
+  variant("readIndexAll", { epoch: anyEpoch }),
+  variant("reports", {}),
+  variant("storeFull", {}),
+  variant("endDigest", { epoch: anyEpoch }),
+  variant("candidate", {}),
+  variant("init", {
+    step: fc.constantFrom("check", "form"),
+    datacenters: few(struct({ name: anyText, peerUrl: anyText })),
+    single: fc.boolean(),
+    purgeTombstones: fc.boolean(),
+  }),
+  variant("keyCopy", { key: anyKey }),
+  variant("instanceView", { id: anyInstanceId }),
+  variant("ownView", { forOverview: fc.boolean() }),
 );
 
 /** The owner's initial payload and dependencies, or neither. */

@@ -349,9 +349,21 @@ export const requestExamples: {
   reports: { kind: "reports" },
   storeFull: { kind: "storeFull" },
   endDigest: { kind: "endDigest", epoch },
+  readIndexAll: { kind: "readIndexAll", epoch },
+  candidate: { kind: "candidate" },
+  init: {
+    kind: "init",
+    step: "form",
+    datacenters: [{ name: "Z\u00fcrich", peerUrl: "http://127.0.0.1:1" }],
+    single: false,
+    purgeTombstones: true,
+  },
+  keyCopy: { kind: "keyCopy", key },
+  instanceView: { kind: "instanceView", id: id(1, 1010) },
+  ownView: { kind: "ownView", forOverview: true },
 };
 
-/** Replies that can be decoded only with their request are in wire-tunnel.test.ts. */
+/** The replies that have the same tag in both versions. */
 export const replyExamples = {
   preAcceptOk: { kind: "preAcceptOk", id: id(1, 1010), deps },
   acceptOk: { kind: "acceptOk", id: id(1, 1010), ballot: ownBallot },
@@ -412,6 +424,52 @@ export const replyExamples = {
     executed: { prefix: frontier, listed: [id(1, 1010)] },
   },
   refused: { kind: "refused", code: "notReady", message: "joining" },
+};
+
+/** The replies that have a tag only in version 2. */
+export const v2ReplyExamples = {
+  reportsOk: {
+    kind: "reportsOk",
+    members: [{ replica: r(3), epoch, floor: frontier, capacityBytes: 1_000_000 }],
+  },
+  storeFullOk: { kind: "storeFullOk", isFull: true },
+  endDigestOk: { kind: "endDigestOk", digest: digits16 },
+  snapshotEnd: { ...replyExamples.snapshotChangesOk, summary: { digest: digits16, records: 34 } },
+  candidateOk: {
+    kind: "candidateOk",
+    name: "Z\u00fcrich",
+    cluster: "default",
+    apiUrl: "http://a:2",
+    state: "restored",
+    clusterId: digits16,
+    id: r(300),
+    incarnation: digits16,
+    format: 9,
+    hasWorker: true,
+    forming: false,
+    purgesTombstones: true,
+    members: [{ name: "dc-1", votes: true }],
+    addressed: { clusterId: digits16, id: 2, senders: [1, 300], agoMs: 250 },
+    problems: ["its store is full"],
+  },
+  initOk: {
+    kind: "initOk",
+    clusterId: digits16,
+    created: true,
+    restoredFrom: "dc-1",
+    forming: true,
+    purgesTombstones: null,
+    outside: ["dc-3 was removed"],
+    waitingFor: ["dc-2"],
+  },
+  keyCopyOk: {
+    kind: "keyCopyOk",
+    version: 200,
+    preview: bytes(0, 255),
+    valueBytes: 600,
+    sha256: digits32,
+  },
+  document: { kind: "document", json: '{"id":1}' },
 };
 
 export const leaseRequest: PeerRequest = {

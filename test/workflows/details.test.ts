@@ -12,6 +12,7 @@ const unreachable: ReplicaProgress = {
   lag: null,
   ratePerSecond: null,
   error: "http://h9:1 is unreachable: a | b",
+  errorCode: PeerUnreachable.name,
 };
 const learning: ReplicaProgress = {
   id: 4,
@@ -70,6 +71,9 @@ test("the code of a failure decides the advice, whatever its message says", () =
     ["votersAway", /Start them, or remove/],
     ["storeNotEmpty", /Empty its Redis/],
     ["withoutTemporal", /would coordinate next/],
+    ["peerWithoutTemporal", /cannot use its own Temporal/],
+    ["outcomeUnknown", /Too few voters respond/],
+    ["notReady", /retried after a minute/],
   ];
   for (const [errorCode, advice] of cases) {
     const replicas = [{ ...learning, error: "Temporal at …", errorCode }];
@@ -102,46 +106,6 @@ test("a transfer that has restarted needs no action, unlike one that fails", () 
   } as const;
   assert.match(replicaDetails(4, { ...progress, isRestarted: true }), /No action is needed/);
   assert.match(replicaDetails(4, progress), /retried until it succeeds/);
-});
-
-test("without a specific code, the message of a blocked change decides the advice", () => {
-  const cases: [string, RegExp][] = [
-    [
-      "too few datacenters can be reached to decide anything; nothing was proposed",
-      /Too few voters respond/,
-    ],
-    ["too few datacenters responded to the read in time", /Too few voters respond/],
-    ["the members could not be changed in time", /Too few voters respond/],
-    ["the read could not be ordered in time; local reads still work", /Too few voters respond/],
-    [
-      "the change of voters did not finish in time: too few of the old or new voters respond",
-      /Too few voters respond/,
-    ],
-    [
-      "of the voters 1, 2, 4 at least 2 must be there, and 2, 4 cannot be reached, are receiving a snapshot or are far behind; nothing was changed",
-      /Start them, or remove/,
-    ],
-    [
-      "Temporal at 10.4.0.1:7233 cannot be reached: connect ECONNREFUSED 10.4.0.1:7233",
-      /cannot use its own Temporal/,
-    ],
-    [
-      "this Redis holds replica 3 of cluster c: a joining replica needs an empty one",
-      /Empty its Redis/,
-    ],
-  ];
-  for (const [error, advice] of cases) {
-    const replicas = [{ ...learning, error }];
-    const now = {
-      generation: 3,
-      settledGeneration: 2,
-      phase: "learning",
-      since: 0,
-      detail: "x",
-      replicas,
-    } as const;
-    assert.match(coordinatorDetails(null, now, []).split("What to do:")[1] ?? "", advice, error);
-  }
 });
 
 test("JSON in a refusal is code, in which Temporal's UI leaves the quotes straight", () => {

@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import { lookup } from "../../../lib/dns/lookup.ts";
+import type { Candidate } from "../../../protocol/messages.ts";
 import { type MemberFields, parseMemberUrl } from "../../../protocol/parse-member.ts";
-import type { Candidate } from "../../console/others.ts";
 
 const CONNECT_MS = 1_000;
 

@@ -4,10 +4,12 @@
  */
 import { MEMBERS_KEY } from "../../../proposals/core/context.ts";
 import { PeerRefused } from "../../../proposals/ports.ts";
+import type { Candidate } from "../../../protocol/messages.ts";
 import type { MemberFields } from "../../../protocol/parse-member.ts";
 import { includesWorker } from "../../console/has-worker.ts";
-import { type Candidate, type Others, UNKNOWN_PATH, whyNot } from "../../console/others.ts";
+import { type Others, whyNot } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
+import { UNKNOWN_PATH } from "../../peers/paths.ts";
 import { apiAddressProblemOf } from "./api-address.ts";
 
 export type Listed = { readonly name: string; readonly peerUrl: string };
@@ -46,7 +48,10 @@ export async function ownCandidate({
       name,
       votes: report.voters.includes(id),
     })),
-    addressed: report.addressed ?? null,
+    addressed:
+      report.addressed == null
+        ? null
+        : { ...report.addressed, agoMs: Math.floor(report.addressed.agoMs) },
     problems: [
       ...(stored == null ? [] : report.problems),
       ...readyProblems().map(({ message }) => message),
@@ -87,7 +92,7 @@ export function mismatchOf(
 
 /**
  * How the request to add a member contradicts the settings of the datacenter at its peer address.
- * Null if it does not, or if a proxy forwards only the protocol's messages to that datacenter.
+ * Null if it does not, or if a proxy forwards only messages of version 1 to that datacenter.
  */
 export async function queryMismatch(
   others: Pick<Others, "candidateAt">,

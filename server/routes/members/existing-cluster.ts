@@ -3,7 +3,7 @@
  * takes it for a member.
  */
 import { EpoxyError } from "../../../protocol/errors.ts";
-import type { Candidate } from "../../console/others.ts";
+import type { Candidate } from "../../../protocol/messages.ts";
 import type { Surveyed } from "./candidate.ts";
 
 export type InitResponse = {

@@ -5,7 +5,8 @@
 import { shellWord } from "../../../lib/input/shell-word.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Member } from "../../../protocol/types.ts";
-import type { Candidate, Others } from "../../console/others.ts";
+import type { Candidate } from "../../../protocol/messages.ts";
+import type { Others } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { apiAddressProblemOf } from "./api-address.ts";
 import { mismatchOf, obstaclesOf, ownCandidate, survey } from "./candidate.ts";

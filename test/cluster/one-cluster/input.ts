@@ -144,7 +144,7 @@ describe("bad input", () => {
   test("the peer port rejects garbage, an unknown version and a wrong content type", async () => {
     const peer = apiAt(cluster.view.datacenters[0]?.peer ?? "");
     const bare = { "content-type": "application/octet-stream" };
-    const path = "/v1/epoxy/message";
+    const path = "/v2/epoxy/message";
     for (const body of [
       Buffer.alloc(0),
       Buffer.from("garbage"),
@@ -158,7 +158,7 @@ describe("bad input", () => {
       headers: bare,
     });
     refusedWith(unknown, 404, "unsupportedVersion");
-    assert.deepEqual((JSON.parse(unknown.text) as { versions: number[] }).versions, [1]);
+    assert.deepEqual((JSON.parse(unknown.text) as { versions: number[] }).versions, [1, 2]);
     refusedWith(
       await peer.request("POST", path, { body: "{}", headers: json }),
       415,
@@ -218,14 +218,14 @@ describe("bad input", () => {
     requests: readonly PeerRequest[],
   ): Promise<ReplyEnvelope> {
     const response = await fetch(
-      `${cluster.view.datacenters[datacenter - 1]?.peer}/v1/epoxy/message`,
+      `${cluster.view.datacenters[datacenter - 1]?.peer}/v2/epoxy/message`,
       {
         method: "POST",
         headers: { "content-type": "application/octet-stream" },
-        body: encodeRequest(1, { header, requests }),
+        body: encodeRequest(2, { header, requests }),
       },
     );
-    return decodeReply(1, new Uint8Array(await response.arrayBuffer()), []);
+    return decodeReply(2, new Uint8Array(await response.arrayBuffer()), []);
   }
 
   test("no bad input was proposed, and no process was restarted", async () => {

@@ -109,7 +109,7 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
     const { status, body } = await sendPeer(peer, path, signed(header, secret, any(), random));
     checkStatus("rightly signed", status, [200, 400, 403, 413, 503]);
     if (status === 200)
-      for (const { kind, ...rest } of decodeReply(1, body, []).replies)
+      for (const { kind, ...rest } of decodeReply(2, body, []).replies)
         tally(`reply ${kind}${codeIn(rest)}`);
   };
   const send = () => request(api(1).url, random);

@@ -10,7 +10,7 @@ import { fc } from "../../support/fast-check.ts";
 import { mutate, type Random } from "../../support/mutations.ts";
 import { requestExamples } from "../../support/wire-examples.ts";
 
-export const path = peerPath(1);
+export const path = peerPath(2);
 export const forgeries = [
   "unsigned",
   "another secret",
@@ -32,7 +32,7 @@ export function wholeMessages(header: RequestHeader, seed: number): Uint8Array[]
     .sample(anyRequestEnvelope, { seed, numRuns: 300 })
     .map(({ requests }) => requests);
   return [...Object.values(requestExamples).map((request) => [request]), ...drawn].map((requests) =>
-    encodeRequest(1, { header, requests }),
+    encodeRequest(2, { header, requests }),
   );
 }
 

@@ -56,7 +56,7 @@ export async function headerOf(
   senderUrl: string,
   receiverUrl: string,
 ): Promise<RequestHeader> {
-  const hello = encodeRequest(1, { header: learnerHeader, requests: [{ kind: "healthCheck" }] });
+  const hello = encodeRequest(2, { header: learnerHeader, requests: [{ kind: "healthCheck" }] });
   const health = async (url: string) => {
     const { status, body } = await sendPeer(
       new URL(url),
@@ -64,7 +64,7 @@ export async function headerOf(
       rightlySigned(learnerHeader, secret, hello),
     );
     if (status !== 200) throw new Error(`${url} returned ${status}: ${Buffer.from(body)}`);
-    const { header, replies } = decodeReply(1, body, []);
+    const { header, replies } = decodeReply(2, body, []);
     const [reply] = replies;
     if (reply?.kind !== "healthOk") throw new Error(`${url} returned ${reply?.kind}`);
     return { ...reply, epoch: header.epoch, counter: header.counter };

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Contradiction } from "../../../protocol/assert.ts";
+import { EpoxyError } from "../../../protocol/errors.ts";
 import type { RequestHeader } from "../../../protocol/messages.ts";
 import type { ReplicaId } from "../../../protocol/types.ts";
 import { decodeReply } from "../../../protocol/wire/versioned.ts";
@@ -45,7 +46,7 @@ describe(`forged and fuzzed messages: SEED=${seed}`, () => {
           return receiver().replica.handle(envelope);
         },
       },
-      handleQuery: () => Promise.reject(new Error("only messages are sent here")),
+      handleQuery: () => Promise.reject(new EpoxyError("notReady", "this test has no server")),
       clock: systemClock,
       random: systemRandom,
       log: silentLog,
@@ -95,7 +96,7 @@ describe(`forged and fuzzed messages: SEED=${seed}`, () => {
         [200, 400, 403, 413, 503].includes(response.statusCode),
         `SEED=${seed}: ${response.statusCode} ${response.body} to ${hex}`,
       );
-      if (response.statusCode === 200) decodeReply(1, response.rawPayload, []);
+      if (response.statusCode === 200) decodeReply(2, response.rawPayload, []);
       else assert.match(response.body, /"code":"\w+"/);
       const broken = receiver().fatal.filter((error) => !(error instanceof Contradiction));
       assert.deepEqual(broken, [], `SEED=${seed}: ${hex}`);

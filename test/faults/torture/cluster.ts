@@ -71,10 +71,7 @@ export type TortureCluster = {
     datacenter: number,
     clock: { readonly offsetMs: number; readonly rate: number } | null,
   ): void;
-  /**
-   * Names of datacenters, one a line, whose processes start from a build that speaks a newer
-   * version of the wire as well.
-   */
+  /** Names the datacenters whose processes start from another build: support/builds/hook.mjs. */
   readonly buildsFile: string;
   /** The audit log that all its processes share, if it was started with `audited`. */
   readonly auditFile: string;
@@ -156,7 +153,7 @@ export async function startTortureCluster(
     new URL("failpoints/hook.mjs", import.meta.url),
     new URL("failpoints/clock.mjs", import.meta.url),
     new URL("failpoints/store.mjs", import.meta.url),
-    new URL("../../support/builds/newer.mjs", import.meta.url),
+    new URL("../../support/builds/hook.mjs", import.meta.url),
   ].map(({ href }) => href);
   // A local cluster removes secrets from its processes' environment, so each restores this one
   // before it reads its settings.

@@ -5,6 +5,7 @@
 import { Contradiction } from "../../../../protocol/assert.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
 import type { PeerRequest, RequestHeader } from "../../../../protocol/messages.ts";
+import { isQuery } from "../../../../protocol/messages.ts";
 import type { ReplicaId } from "../../../../protocol/types.ts";
 import { decodeReply, encodeRequest, LATEST_VERSION } from "../../../../protocol/wire/versioned.ts";
 import { PEER_CONTENT_TYPE, peerPath } from "../../../../server/peers/paths.ts";
@@ -74,7 +75,9 @@ export async function peerTargets(t: Ending): Promise<Target[]> {
     purgeRequest,
     releaseRequest,
   ];
-  return Object.keys(requestExamples).map((kind) => ({
+  // The cost of a query is that of its route.
+  const requests = Object.values(requestExamples).filter((request) => !isQuery(request));
+  return requests.map(({ kind }) => ({
     name: `peer ${kind}`,
     seeds: examples
       .filter((example) => example.kind === kind)

@@ -1,34 +1,34 @@
-/** A rolling upgrade to a build that also speaks a newer wire version, and its rollback. */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+/** A rollback to a build that takes only the previous wire version, and the upgrade from it. */
+import { writeFileSync } from "node:fs";
+import { postedPaths } from "../../../support/builds/paths.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { readyAgain } from "../faults.ts";
 
 export const cases: readonly TortureCase[] = [
   {
     name: "two-builds",
-    what: "one datacenter after the other is restarted from a newer build, then from the older one again",
+    what: "one datacenter after the other is restarted from an older build, then from the newer one again",
     seconds: 40,
-    inject: upgradeAndBack,
+    inject: rollBackAndUpgrade,
   },
 ];
 
-async function upgradeAndBack(run: Run): Promise<void> {
+async function rollBackAndUpgrade(run: Run): Promise<void> {
   const { datacenters, buildsFile } = run.cluster;
-  const names = datacenters.map((each) => run.cluster.place(each).name);
+  const names = datacenters.map((each) => `${run.cluster.place(each).name} previous`);
   do {
     for (const [i, each] of datacenters.entries()) {
       writeFileSync(buildsFile, names.slice(0, i + 1).join("\n"));
-      await restarted(run, each, "to the newer build");
+      await restarted(run, each, "to the older build");
     }
     for (const [i, each] of datacenters.entries()) {
       writeFileSync(buildsFile, names.slice(i + 1).join("\n"));
-      await restarted(run, each, "back to the older build");
+      await restarted(run, each, "back to the newer build");
     }
   } while (performance.now() < run.endMs);
-  const spoken = newerRequests(buildsFile);
-  run.count("requests in the newer version", spoken);
-  if (spoken === 0) run.violation("nobody spoke the newer version");
+  const spoken = postedPaths(buildsFile).filter((path) => path === "/v1/epoxy/message").length;
+  run.count("messages in the older version", spoken);
+  if (spoken === 0) run.violation("nobody spoke the older version");
 }
 
 async function restarted(run: Run, datacenter: number, name: string): Promise<void> {
@@ -37,17 +37,4 @@ async function restarted(run: Run, datacenter: number, name: string): Promise<vo
     run.cluster.start(datacenter, "worker", "server");
   });
   await readyAgain(run, [datacenter]);
-}
-
-/** Each process of the newer build counts the messages that it has decoded in its own file. */
-function newerRequests(buildsFile: string): number {
-  return readdirSync(dirname(buildsFile))
-    .filter((name) => name.startsWith(`${basename(buildsFile)}.`))
-    .map(
-      (name) =>
-        JSON.parse(readFileSync(join(dirname(buildsFile), name), "utf8")) as {
-          readonly requests: Record<string, number>;
-        },
-    )
-    .reduce((sum, { requests }) => sum + (requests[2] ?? 0), 0);
 }

@@ -47,10 +47,10 @@ async function forge(run: Run, datacenter: number): Promise<void> {
     run.count(`${how}: ${status}`);
     if (![400, 401, 403, 413].includes(status)) run.violation(`${how}: got status ${status}`);
   }
-  const body = encodeRequest(1, { header, requests: unlawful(header) });
+  const body = encodeRequest(2, { header, requests: unlawful(header) });
   const response = await sendPeer(to, path, rightlySigned(header, secret, body));
   if (response.status !== 200) return run.violation(`invalid votes: status ${response.status}`);
-  for (const { kind } of decodeReply(1, response.body, []).replies) {
+  for (const { kind } of decodeReply(2, response.body, []).replies) {
     run.count(`unlawful votes: ${kind}`);
     if (kind !== "nack") run.violation(`an invalid vote got the reply ${kind}`);
   }

@@ -41,7 +41,7 @@ async function toPeerPort(run: Run, datacenter: number): Promise<void> {
   const peer = apiAt(`http://127.0.0.1:${port}`);
   const send = (
     body: Buffer | Uint8Array,
-    path = "/v1/epoxy/message",
+    path = "/v2/epoxy/message",
     headers: Record<string, string> = bare,
   ) =>
     expect(
@@ -54,7 +54,7 @@ async function toPeerPort(run: Run, datacenter: number): Promise<void> {
     Buffer.from(Array.from({ length }, () => run.rng.between(0, 255)));
   for (const length of [0, 1, 17, 300, 5_000]) await send(noise(length));
   for (const request of Object.values(requestExamples)) {
-    const bytes = Buffer.from(encodeRequest(1, { header: requestHeader, requests: [request] }));
+    const bytes = Buffer.from(encodeRequest(2, { header: requestHeader, requests: [request] }));
     await send(bytes.subarray(0, run.rng.between(1, bytes.length - 1)));
     await send(Buffer.concat([bytes, noise(3)]));
     const fuzzed = Buffer.from(bytes);
@@ -64,7 +64,7 @@ async function toPeerPort(run: Run, datacenter: number): Promise<void> {
     await expect(
       run,
       "peer port",
-      peer.request("POST", "/v1/epoxy/message", { body: fuzzed, headers: bare }),
+      peer.request("POST", "/v2/epoxy/message", { body: fuzzed, headers: bare }),
       [200, 400, 403, 413],
     );
   }
@@ -74,12 +74,12 @@ async function toPeerPort(run: Run, datacenter: number): Promise<void> {
   await send(Buffer.alloc(hugeBytes));
   await send(noise(50), "/v0/epoxy/message");
   await send(noise(50), "/v999999999999/epoxy/message");
-  await send(noise(50), "/v1/epoxy/message", { "content-type": "text/plain" });
+  await send(noise(50), "/v2/epoxy/message", { "content-type": "text/plain" });
   const idle = Array.from({ length: idleConnections }, () =>
     connect(port, "127.0.0.1").on("error", () => undefined),
   );
   idle[0]?.write(
-    "POST /v1/epoxy/message HTTP/1.1\r\nhost: x\r\ncontent-type: application/octet-stream\r\ncontent-length: 1000\r\n\r\nslow",
+    "POST /v2/epoxy/message HTTP/1.1\r\nhost: x\r\ncontent-type: application/octet-stream\r\ncontent-length: 1000\r\n\r\nslow",
   );
   await sleep(500);
   for (const socket of idle) socket.destroy();

@@ -1,4 +1,4 @@
-/** The requests and replies that travel in positions, with the texts that 0.6.0 sends. */
+/** What version 1 has in place of the tags and codes of version 2, as 0.7.0 sends it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MalformedError } from "../../protocol/errors.ts";
@@ -8,7 +8,12 @@ import {
   encodeReply,
   encodeRequest,
 } from "../../protocol/wire/versioned.ts";
-import { replyHeader, requestHeader } from "../support/wire-examples.ts";
+import {
+  replyHeader,
+  requestExamples,
+  requestHeader,
+  v2ReplyExamples,
+} from "../support/wire-examples.ts";
 
 const digest = "0123456789abcdef".repeat(2);
 const page = (position) => ({ kind: "snapshotChangesOk", changes: [], position, executed: null });
@@ -52,4 +57,35 @@ test("a reply without reports is malformed", () => {
     () => decodeReply(1, replyBytes(page("0-12")), [{ kind: "reports" }]),
     MalformedError,
   );
+});
+
+test("a ReadIndex without keys is the barrier of a list", () => {
+  const bytes = requestBytes({ kind: "readIndex", epoch: 3, footprints: [] });
+  assert.deepEqual(decodeRequest(1, bytes).requests, [{ kind: "readIndexAll", epoch: 3 }]);
+});
+
+for (const [code, general, message] of [
+  ["peerWithoutTemporal", "notReady", "Temporal at 127.0.0.1:7233 does not respond"],
+  [
+    "storeNotEmpty",
+    "badRequest",
+    "this Redis holds replica 3 of cluster c: a joining replica needs an empty one",
+  ],
+])
+  test(`${code} travels with the code ${general}`, () => {
+    const refusal = { kind: "refused", code, message };
+    const bytes = replyBytes(refusal);
+    assert.deepEqual(decodeReply(2, bytes, []).replies, [{ ...refusal, code: general }]);
+    assert.deepEqual(decodeReply(1, bytes, [requestExamples.beginLearning]).replies, [refusal]);
+  });
+
+test("the tags of version 2 are malformed", () => {
+  for (const kind of ["readIndexAll", "reports", "inspect", "candidate", "ownView"]) {
+    const bytes = encodeRequest(2, { header: requestHeader, requests: [requestExamples[kind]] });
+    assert.throws(() => decodeRequest(1, bytes), MalformedError, kind);
+  }
+  for (const [name, reply] of Object.entries(v2ReplyExamples)) {
+    const bytes = encodeReply(2, { header: replyHeader, replies: [reply] });
+    assert.throws(() => decodeReply(1, bytes, []), MalformedError, name);
+  }
 });

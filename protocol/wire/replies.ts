@@ -1,13 +1,19 @@
 /**
- * Maps replies of version 1 to the latest types, and back. Where both have the same fields, the
+ * Maps replies of the schema to the types of messages.ts, and back. Where both have the same fields, the
  * compiler checks it.
  */
 import { unreachable } from "../assert.ts";
 import { MalformedError } from "../errors.ts";
-import type { AcceptorReply, PeerReply, PeerRequest } from "../messages.ts";
-import type * as v1 from "./generated/v1.ts";
-import { asLeased, asNoted, writeFromWire, writeToWire } from "./v1-state.ts";
-import { replyFromTunnel, replyToTunnel } from "./v1-tunnel.ts";
+import type { AcceptorReply, PeerReply } from "../messages.ts";
+import type * as wire from "./generated/v2.ts";
+import {
+  asLeased,
+  asNoted,
+  changeFromWire,
+  changeToWire,
+  writeFromWire,
+  writeToWire,
+} from "./v1-state.ts";
 import { payloadFromWire, payloadToWire, valueFromWire, valueToWire } from "./v1-values.ts";
 
 type AcceptorTag =
@@ -22,9 +28,9 @@ type AcceptorTag =
   | "StaleEpoch"
   | "Frozen"
   | "NotVoting";
-type AcceptorWire = Extract<v1.Reply, { tag: AcceptorTag }>;
+type AcceptorWire = Extract<wire.Reply, { tag: AcceptorTag }>;
 
-export function replyFromV1(reply: v1.Reply, request: PeerRequest | undefined): PeerReply {
+export function replyFromWire(reply: wire.Reply): PeerReply {
   switch (reply.tag) {
     case "PayloadMissing":
       return { kind: "payloadMissing" };
@@ -66,24 +72,41 @@ export function replyFromV1(reply: v1.Reply, request: PeerRequest | undefined): 
         cursor: reply.val.cursor,
       };
     case "SnapshotChangesOk":
-      return replyFromTunnel(reply.val, request);
+    case "SnapshotEnd": {
+      const changes = reply.val.changes.map(changeFromWire);
+      return { kind: "snapshotChangesOk", ...reply.val, changes };
+    }
+    case "ReportsOk":
+      return { kind: "reportsOk", ...reply.val };
+    case "StoreFullOk":
+      return { kind: "storeFullOk", ...reply.val };
+    case "EndDigestOk":
+      return { kind: "endDigestOk", ...reply.val };
+    case "CandidateOk":
+      return { kind: "candidateOk", ...reply.val };
+    case "InitOk":
+      return { kind: "initOk", ...reply.val };
+    case "KeyCopyOk":
+      return { kind: "keyCopyOk", ...reply.val };
+    case "Document":
+      return { kind: "document", ...reply.val };
     case "Inspected":
       return { kind: "inspected", ...reply.val };
     case "Refused":
       return { kind: "refused", ...reply.val };
     default:
-      return acceptorReplyFromV1(reply);
+      return acceptorReplyFromWire(reply);
   }
 }
 
-function acceptorReplyFromV1(reply: AcceptorWire): AcceptorReply {
+function acceptorReplyFromWire(reply: AcceptorWire): AcceptorReply {
   switch (reply.tag) {
     case "PreAcceptOk":
       return { kind: "preAcceptOk", id: reply.val.id, deps: reply.val.deps };
     case "AcceptOk":
       return { kind: "acceptOk", id: reply.val.id, ballot: reply.val.ballot };
     case "RecoverOk":
-      return recoverOkFromV1(reply.val);
+      return recoverOkFromWire(reply.val);
     case "ValidateOk":
       return { kind: "validateOk", ...reply.val };
     case "Committed": {
@@ -107,7 +130,7 @@ function acceptorReplyFromV1(reply: AcceptorWire): AcceptorReply {
   }
 }
 
-function recoverOkFromV1(reply: v1.RecoverOk): AcceptorReply {
+function recoverOkFromWire(reply: wire.RecoverOk): AcceptorReply {
   const { id, ballot, phase, acceptedBallot, value, deps, initPayload, initDeps } = reply;
   if ((initPayload === null) !== (initDeps === null))
     throw new MalformedError("half of what the owner chose");
@@ -124,7 +147,7 @@ function recoverOkFromV1(reply: v1.RecoverOk): AcceptorReply {
   };
 }
 
-export function replyToV1(reply: PeerReply): v1.Reply {
+export function replyToWire(reply: PeerReply): wire.Reply {
   switch (reply.kind) {
     case "payloadMissing":
       return { tag: "PayloadMissing", val: null };
@@ -168,21 +191,37 @@ export function replyToV1(reply: PeerReply): v1.Reply {
         tag: "SnapshotRecords",
         val: { writes: reply.writes.map(writeToWire), cursor: reply.cursor },
       };
-    case "snapshotChangesOk":
+    case "snapshotChangesOk": {
+      const { summary } = reply;
+      const val = { ...reply, changes: reply.changes.map(changeToWire) };
+      return summary === undefined
+        ? { tag: "SnapshotChangesOk", val }
+        : { tag: "SnapshotEnd", val: { ...val, summary } };
+    }
     case "reportsOk":
+      return { tag: "ReportsOk", val: reply };
     case "storeFullOk":
+      return { tag: "StoreFullOk", val: reply };
     case "endDigestOk":
-      return { tag: "SnapshotChangesOk", val: replyToTunnel(reply) };
+      return { tag: "EndDigestOk", val: reply };
+    case "candidateOk":
+      return { tag: "CandidateOk", val: reply };
+    case "initOk":
+      return { tag: "InitOk", val: reply };
+    case "keyCopyOk":
+      return { tag: "KeyCopyOk", val: reply };
+    case "document":
+      return { tag: "Document", val: reply };
     case "inspected":
       return { tag: "Inspected", val: reply };
     case "refused":
       return { tag: "Refused", val: reply };
     default:
-      return acceptorReplyToV1(reply);
+      return acceptorReplyToWire(reply);
   }
 }
 
-function acceptorReplyToV1(reply: AcceptorReply): AcceptorWire {
+function acceptorReplyToWire(reply: AcceptorReply): AcceptorWire {
   switch (reply.kind) {
     case "preAcceptOk":
       return { tag: "PreAcceptOk", val: reply };

@@ -2954,6 +2954,206 @@ export function writeShortCommit(bc: bare.ByteCursor, x: ShortCommit): void {
     writeDeps(bc, x.deps)
 }
 
+/**
+ * Which instances must a list wait for? The reply is ReadIndexOk, with the executed prefix as its floor.
+ */
+export type ReadIndexAll = {
+    readonly epoch: Epoch
+}
+
+export function readReadIndexAll(bc: bare.ByteCursor): ReadIndexAll {
+    return {
+        epoch: readEpoch(bc),
+    }
+}
+
+export function writeReadIndexAll(bc: bare.ByteCursor, x: ReadIndexAll): void {
+    writeEpoch(bc, x.epoch)
+}
+
+/**
+ * What does the receiver know of the members? The reply is ReportsOk.
+ */
+export type Reports = null
+
+/**
+ * Has a full store stalled the receiver's execution? The reply is StoreFullOk.
+ */
+export type StoreFull = null
+
+/**
+ * The digest of the receiver's data at the end of this epoch. The reply is EndDigestOk.
+ */
+export type EndDigest = {
+    readonly epoch: Epoch
+}
+
+export function readEndDigest(bc: bare.ByteCursor): EndDigest {
+    return {
+        epoch: readEpoch(bc),
+    }
+}
+
+export function writeEndDigest(bc: bare.ByteCursor, x: EndDigest): void {
+    writeEpoch(bc, x.epoch)
+}
+
+/**
+ * The receiver's settings, and the state of its store. The sender need not be a member. The reply is CandidateOk.
+ */
+export type Candidate = null
+
+/**
+ * FORM: become the first replica. CHECK: only confirm that all datacenters can be reached.
+ */
+export type InitStep = "check" | "form"
+
+export function readInitStep(bc: bare.ByteCursor): InitStep {
+    const offset = bc.offset
+    const tag = bare.readU8(bc)
+    switch (tag) {
+        case 0:
+            return "check"
+        case 1:
+            return "form"
+        default: {
+            bc.offset = offset
+            throw new bare.BareError(offset, "invalid tag")
+        }
+    }
+}
+
+export function writeInitStep(bc: bare.ByteCursor, x: InitStep): void {
+    switch (x) {
+        case "check": {
+            bare.writeU8(bc, 0)
+            break
+        }
+        case "form": {
+            bare.writeU8(bc, 1)
+            break
+        }
+    }
+}
+
+export type Founder = {
+    readonly name: Text
+    readonly peerUrl: Text
+}
+
+export function readFounder(bc: bare.ByteCursor): Founder {
+    return {
+        name: readText(bc),
+        peerUrl: readText(bc),
+    }
+}
+
+export function writeFounder(bc: bare.ByteCursor, x: Founder): void {
+    writeText(bc, x.name)
+    writeText(bc, x.peerUrl)
+}
+
+export type Founders = readonly Founder[]
+
+export function readFounders(bc: bare.ByteCursor): Founders {
+    const len = bare.readLength(bc, bounds.Founders)
+    if (len === 0) {
+        return []
+    }
+    const result = [readFounder(bc)]
+    for (let i = 1; i < len; i++) {
+        result[i] = readFounder(bc)
+    }
+    return result
+}
+
+export function writeFounders(bc: bare.ByteCursor, x: Founders): void {
+    bare.writeLength(bc, x.length, bounds.Founders)
+    for (let i = 0; i < x.length; i++) {
+        writeFounder(bc, x[i]!)
+    }
+}
+
+/**
+ * A step of `epoxy init`. The sender need not be a member. The reply is InitOk.
+ */
+export type Init = {
+    readonly step: InitStep
+    readonly datacenters: Founders
+    readonly single: boolean
+    readonly purgeTombstones: boolean
+}
+
+export function readInit(bc: bare.ByteCursor): Init {
+    return {
+        step: readInitStep(bc),
+        datacenters: readFounders(bc),
+        single: bare.readBool(bc),
+        purgeTombstones: bare.readBool(bc),
+    }
+}
+
+export function writeInit(bc: bare.ByteCursor, x: Init): void {
+    writeInitStep(bc, x.step)
+    writeFounders(bc, x.datacenters)
+    bare.writeBool(bc, x.single)
+    bare.writeBool(bc, x.purgeTombstones)
+}
+
+/**
+ * The receiver's copy of a key. The reply is KeyCopyOk.
+ */
+export type KeyCopy = {
+    readonly key: Key
+}
+
+export function readKeyCopy(bc: bare.ByteCursor): KeyCopy {
+    return {
+        key: readKey(bc),
+    }
+}
+
+export function writeKeyCopy(bc: bare.ByteCursor, x: KeyCopy): void {
+    writeKey(bc, x.key)
+}
+
+/**
+ * The reply is a Document with the body of GET /v1/instances/R.SLOT.
+ */
+export type InstanceView = {
+    readonly id: InstanceId
+}
+
+export function readInstanceView(bc: bare.ByteCursor): InstanceView {
+    return {
+        id: readInstanceId(bc),
+    }
+}
+
+export function writeInstanceView(bc: bare.ByteCursor, x: InstanceView): void {
+    writeInstanceId(bc, x.id)
+}
+
+/**
+ * The reply is a Document with the body of GET /console/own. `forOverview`: a cached state of the coordinator will do.
+ */
+export type OwnView = {
+    readonly forOverview: boolean
+}
+
+export function readOwnView(bc: bare.ByteCursor): OwnView {
+    return {
+        forOverview: bare.readBool(bc),
+    }
+}
+
+export function writeOwnView(bc: bare.ByteCursor, x: OwnView): void {
+    bare.writeBool(bc, x.forOverview)
+}
+
+/**
+ * Inspect is defined in inspect-v1.bare.
+ */
 export type Request =
     | { readonly tag: "PreAccept"; readonly val: PreAccept }
     | { readonly tag: "Accept"; readonly val: Accept }
@@ -2978,6 +3178,16 @@ export type Request =
     | { readonly tag: "SnapshotPage"; readonly val: SnapshotPage }
     | { readonly tag: "SnapshotChanges"; readonly val: SnapshotChanges }
     | { readonly tag: "ShortCommit"; readonly val: ShortCommit }
+    | { readonly tag: "Reports"; readonly val: Reports }
+    | { readonly tag: "StoreFull"; readonly val: StoreFull }
+    | { readonly tag: "EndDigest"; readonly val: EndDigest }
+    | { readonly tag: "Inspect"; readonly val: Inspect }
+    | { readonly tag: "ReadIndexAll"; readonly val: ReadIndexAll }
+    | { readonly tag: "Candidate"; readonly val: Candidate }
+    | { readonly tag: "Init"; readonly val: Init }
+    | { readonly tag: "KeyCopy"; readonly val: KeyCopy }
+    | { readonly tag: "InstanceView"; readonly val: InstanceView }
+    | { readonly tag: "OwnView"; readonly val: OwnView }
 
 export function readRequest(bc: bare.ByteCursor): Request {
     const offset = bc.offset
@@ -3029,6 +3239,26 @@ export function readRequest(bc: bare.ByteCursor): Request {
             return { tag: "SnapshotChanges", val: readSnapshotChanges(bc) }
         case 22:
             return { tag: "ShortCommit", val: readShortCommit(bc) }
+        case 23:
+            return { tag: "Reports", val: null }
+        case 24:
+            return { tag: "StoreFull", val: null }
+        case 25:
+            return { tag: "EndDigest", val: readEndDigest(bc) }
+        case 26:
+            return { tag: "Inspect", val: readInspect(bc) }
+        case 27:
+            return { tag: "ReadIndexAll", val: readReadIndexAll(bc) }
+        case 28:
+            return { tag: "Candidate", val: null }
+        case 29:
+            return { tag: "Init", val: readInit(bc) }
+        case 30:
+            return { tag: "KeyCopy", val: readKeyCopy(bc) }
+        case 31:
+            return { tag: "InstanceView", val: readInstanceView(bc) }
+        case 32:
+            return { tag: "OwnView", val: readOwnView(bc) }
         default: {
             bc.offset = offset
             throw new bare.BareError(offset, "invalid tag")
@@ -3150,6 +3380,53 @@ export function writeRequest(bc: bare.ByteCursor, x: Request): void {
         case "ShortCommit": {
             bare.writeU8(bc, 22)
             writeShortCommit(bc, x.val)
+            break
+        }
+        case "Reports": {
+            bare.writeU8(bc, 23)
+            break
+        }
+        case "StoreFull": {
+            bare.writeU8(bc, 24)
+            break
+        }
+        case "EndDigest": {
+            bare.writeU8(bc, 25)
+            writeEndDigest(bc, x.val)
+            break
+        }
+        case "Inspect": {
+            bare.writeU8(bc, 26)
+            writeInspect(bc, x.val)
+            break
+        }
+        case "ReadIndexAll": {
+            bare.writeU8(bc, 27)
+            writeReadIndexAll(bc, x.val)
+            break
+        }
+        case "Candidate": {
+            bare.writeU8(bc, 28)
+            break
+        }
+        case "Init": {
+            bare.writeU8(bc, 29)
+            writeInit(bc, x.val)
+            break
+        }
+        case "KeyCopy": {
+            bare.writeU8(bc, 30)
+            writeKeyCopy(bc, x.val)
+            break
+        }
+        case "InstanceView": {
+            bare.writeU8(bc, 31)
+            writeInstanceView(bc, x.val)
+            break
+        }
+        case "OwnView": {
+            bare.writeU8(bc, 32)
+            writeOwnView(bc, x.val)
             break
         }
     }
@@ -4054,6 +4331,479 @@ export function writeInspected(bc: bare.ByteCursor, x: Inspected): void {
     write11(bc, x.executed)
 }
 
+/**
+ * An epoch that the member has activated, a floor that it has advertised, and the capacity of its store, which is 0 if unknown.
+ */
+export type MemberReport = {
+    readonly replica: ReplicaId
+    readonly epoch: number
+    readonly floor: Frontier
+    readonly capacityBytes: number
+}
+
+export function readMemberReport(bc: bare.ByteCursor): MemberReport {
+    return {
+        replica: readReplicaId(bc),
+        epoch: bare.readUintSafe(bc),
+        floor: readFrontier(bc),
+        capacityBytes: bare.readUintSafe(bc),
+    }
+}
+
+export function writeMemberReport(bc: bare.ByteCursor, x: MemberReport): void {
+    writeReplicaId(bc, x.replica)
+    bare.writeUintSafe(bc, x.epoch)
+    writeFrontier(bc, x.floor)
+    bare.writeUintSafe(bc, x.capacityBytes)
+}
+
+export type MemberReports = readonly MemberReport[]
+
+export function readMemberReports(bc: bare.ByteCursor): MemberReports {
+    const len = bare.readLength(bc, bounds.MemberReports)
+    if (len === 0) {
+        return []
+    }
+    const result = [readMemberReport(bc)]
+    for (let i = 1; i < len; i++) {
+        result[i] = readMemberReport(bc)
+    }
+    return result
+}
+
+export function writeMemberReports(bc: bare.ByteCursor, x: MemberReports): void {
+    bare.writeLength(bc, x.length, bounds.MemberReports)
+    for (let i = 0; i < x.length; i++) {
+        writeMemberReport(bc, x[i]!)
+    }
+}
+
+export type ReportsOk = {
+    readonly members: MemberReports
+}
+
+export function readReportsOk(bc: bare.ByteCursor): ReportsOk {
+    return {
+        members: readMemberReports(bc),
+    }
+}
+
+export function writeReportsOk(bc: bare.ByteCursor, x: ReportsOk): void {
+    writeMemberReports(bc, x.members)
+}
+
+export type StoreFullOk = {
+    readonly isFull: boolean
+}
+
+export function readStoreFullOk(bc: bare.ByteCursor): StoreFullOk {
+    return {
+        isFull: bare.readBool(bc),
+    }
+}
+
+export function writeStoreFullOk(bc: bare.ByteCursor, x: StoreFullOk): void {
+    bare.writeBool(bc, x.isFull)
+}
+
+export type EndDigestOk = {
+    readonly digest: Hex16
+}
+
+export function readEndDigestOk(bc: bare.ByteCursor): EndDigestOk {
+    return {
+        digest: readHex16(bc),
+    }
+}
+
+export function writeEndDigestOk(bc: bare.ByteCursor, x: EndDigestOk): void {
+    writeHex16(bc, x.digest)
+}
+
+/**
+ * `records`: the number of replicated records, if it is known.
+ */
+export type StateSummary = {
+    readonly digest: Hex16
+    readonly records: number | null
+}
+
+export function readStateSummary(bc: bare.ByteCursor): StateSummary {
+    return {
+        digest: readHex16(bc),
+        records: read1(bc),
+    }
+}
+
+export function writeStateSummary(bc: bare.ByteCursor, x: StateSummary): void {
+    writeHex16(bc, x.digest)
+    write1(bc, x.records)
+}
+
+/**
+ * The last reply to SnapshotChanges in a transfer, with the source's state at that position.
+ */
+export type SnapshotEnd = {
+    readonly changes: Changes
+    readonly position: Text
+    readonly executed: ExecutedSet | null
+    readonly summary: StateSummary
+}
+
+export function readSnapshotEnd(bc: bare.ByteCursor): SnapshotEnd {
+    return {
+        changes: readChanges(bc),
+        position: readText(bc),
+        executed: read11(bc),
+        summary: readStateSummary(bc),
+    }
+}
+
+export function writeSnapshotEnd(bc: bare.ByteCursor, x: SnapshotEnd): void {
+    writeChanges(bc, x.changes)
+    writeText(bc, x.position)
+    write11(bc, x.executed)
+    writeStateSummary(bc, x.summary)
+}
+
+export type Texts = readonly Text[]
+
+export function readTexts(bc: bare.ByteCursor): Texts {
+    const len = bare.readLength(bc, bounds.Texts)
+    if (len === 0) {
+        return []
+    }
+    const result = [readText(bc)]
+    for (let i = 1; i < len; i++) {
+        result[i] = readText(bc)
+    }
+    return result
+}
+
+export function writeTexts(bc: bare.ByteCursor, x: Texts): void {
+    bare.writeLength(bc, x.length, bounds.Texts)
+    for (let i = 0; i < x.length; i++) {
+        writeText(bc, x[i]!)
+    }
+}
+
+/**
+ * RESTORED: the store has the keys of a backup, and no replica yet.
+ */
+export type CandidateState = "empty" | "restored" | "member" | "removed"
+
+export function readCandidateState(bc: bare.ByteCursor): CandidateState {
+    const offset = bc.offset
+    const tag = bare.readU8(bc)
+    switch (tag) {
+        case 0:
+            return "empty"
+        case 1:
+            return "restored"
+        case 2:
+            return "member"
+        case 3:
+            return "removed"
+        default: {
+            bc.offset = offset
+            throw new bare.BareError(offset, "invalid tag")
+        }
+    }
+}
+
+export function writeCandidateState(bc: bare.ByteCursor, x: CandidateState): void {
+    switch (x) {
+        case "empty": {
+            bare.writeU8(bc, 0)
+            break
+        }
+        case "restored": {
+            bare.writeU8(bc, 1)
+            break
+        }
+        case "member": {
+            bare.writeU8(bc, 2)
+            break
+        }
+        case "removed": {
+            bare.writeU8(bc, 3)
+            break
+        }
+    }
+}
+
+export type CandidateMember = {
+    readonly name: Text
+    readonly votes: boolean
+}
+
+export function readCandidateMember(bc: bare.ByteCursor): CandidateMember {
+    return {
+        name: readText(bc),
+        votes: bare.readBool(bc),
+    }
+}
+
+export function writeCandidateMember(bc: bare.ByteCursor, x: CandidateMember): void {
+    writeText(bc, x.name)
+    bare.writeBool(bc, x.votes)
+}
+
+export type CandidateMembers = readonly CandidateMember[]
+
+export function readCandidateMembers(bc: bare.ByteCursor): CandidateMembers {
+    const len = bare.readLength(bc, bounds.CandidateMembers)
+    if (len === 0) {
+        return []
+    }
+    const result = [readCandidateMember(bc)]
+    for (let i = 1; i < len; i++) {
+        result[i] = readCandidateMember(bc)
+    }
+    return result
+}
+
+export function writeCandidateMembers(bc: bare.ByteCursor, x: CandidateMembers): void {
+    bare.writeLength(bc, x.length, bounds.CandidateMembers)
+    for (let i = 0; i < x.length; i++) {
+        writeCandidateMember(bc, x[i]!)
+    }
+}
+
+export type Senders = readonly number[]
+
+export function readSenders(bc: bare.ByteCursor): Senders {
+    const len = bare.readLength(bc, bounds.Senders)
+    if (len === 0) {
+        return []
+    }
+    const result = [bare.readUintSafe(bc)]
+    for (let i = 1; i < len; i++) {
+        result[i] = bare.readUintSafe(bc)
+    }
+    return result
+}
+
+export function writeSenders(bc: bare.ByteCursor, x: Senders): void {
+    bare.writeLength(bc, x.length, bounds.Senders)
+    for (let i = 0; i < x.length; i++) {
+        bare.writeUintSafe(bc, x[i]!)
+    }
+}
+
+/**
+ * A cluster whose members send requests for replica `id` to a store that has no identity.
+ */
+export type Addressed = {
+    readonly clusterId: MaybeHex16
+    readonly id: number
+    readonly senders: Senders
+    readonly agoMs: number
+}
+
+export function readAddressed(bc: bare.ByteCursor): Addressed {
+    return {
+        clusterId: readMaybeHex16(bc),
+        id: bare.readUintSafe(bc),
+        senders: readSenders(bc),
+        agoMs: bare.readUintSafe(bc),
+    }
+}
+
+export function writeAddressed(bc: bare.ByteCursor, x: Addressed): void {
+    writeMaybeHex16(bc, x.clusterId)
+    bare.writeUintSafe(bc, x.id)
+    writeSenders(bc, x.senders)
+    bare.writeUintSafe(bc, x.agoMs)
+}
+
+function read15(bc: bare.ByteCursor): ReplicaId | null {
+    return bare.readBool(bc) ? readReplicaId(bc) : null
+}
+
+function write15(bc: bare.ByteCursor, x: ReplicaId | null): void {
+    bare.writeBool(bc, x != null)
+    if (x != null) {
+        writeReplicaId(bc, x)
+    }
+}
+
+function read16(bc: bare.ByteCursor): Addressed | null {
+    return bare.readBool(bc) ? readAddressed(bc) : null
+}
+
+function write16(bc: bare.ByteCursor, x: Addressed | null): void {
+    bare.writeBool(bc, x != null)
+    if (x != null) {
+        writeAddressed(bc, x)
+    }
+}
+
+/**
+ * `format`: the newest cluster format of the receiver's build.
+ */
+export type CandidateOk = {
+    readonly name: Text
+    readonly cluster: Text
+    readonly apiUrl: Text
+    readonly state: CandidateState
+    readonly clusterId: Hex16 | null
+    readonly id: ReplicaId | null
+    readonly incarnation: MaybeHex16
+    readonly format: number
+    readonly hasWorker: boolean
+    readonly forming: boolean
+    readonly purgesTombstones: boolean
+    readonly members: CandidateMembers
+    readonly addressed: Addressed | null
+    readonly problems: Texts
+}
+
+export function readCandidateOk(bc: bare.ByteCursor): CandidateOk {
+    return {
+        name: readText(bc),
+        cluster: readText(bc),
+        apiUrl: readText(bc),
+        state: readCandidateState(bc),
+        clusterId: read6(bc),
+        id: read15(bc),
+        incarnation: readMaybeHex16(bc),
+        format: bare.readUintSafe(bc),
+        hasWorker: bare.readBool(bc),
+        forming: bare.readBool(bc),
+        purgesTombstones: bare.readBool(bc),
+        members: readCandidateMembers(bc),
+        addressed: read16(bc),
+        problems: readTexts(bc),
+    }
+}
+
+export function writeCandidateOk(bc: bare.ByteCursor, x: CandidateOk): void {
+    writeText(bc, x.name)
+    writeText(bc, x.cluster)
+    writeText(bc, x.apiUrl)
+    writeCandidateState(bc, x.state)
+    write6(bc, x.clusterId)
+    write15(bc, x.id)
+    writeMaybeHex16(bc, x.incarnation)
+    bare.writeUintSafe(bc, x.format)
+    bare.writeBool(bc, x.hasWorker)
+    bare.writeBool(bc, x.forming)
+    bare.writeBool(bc, x.purgesTombstones)
+    writeCandidateMembers(bc, x.members)
+    write16(bc, x.addressed)
+    writeTexts(bc, x.problems)
+}
+
+function read17(bc: bare.ByteCursor): boolean | null {
+    return bare.readBool(bc) ? bare.readBool(bc) : null
+}
+
+function write17(bc: bare.ByteCursor, x: boolean | null): void {
+    bare.writeBool(bc, x != null)
+    if (x != null) {
+        bare.writeBool(bc, x)
+    }
+}
+
+/**
+ * The fields of the response to POST /v1/cluster/init. No `clusterId`: the check passed, and there is no cluster yet.
+ */
+export type InitOk = {
+    readonly clusterId: Hex16 | null
+    readonly created: boolean
+    readonly restoredFrom: Text | null
+    readonly forming: boolean
+    readonly purgesTombstones: boolean | null
+    readonly outside: Texts
+    readonly waitingFor: Texts
+}
+
+export function readInitOk(bc: bare.ByteCursor): InitOk {
+    return {
+        clusterId: read6(bc),
+        created: bare.readBool(bc),
+        restoredFrom: read10(bc),
+        forming: bare.readBool(bc),
+        purgesTombstones: read17(bc),
+        outside: readTexts(bc),
+        waitingFor: readTexts(bc),
+    }
+}
+
+export function writeInitOk(bc: bare.ByteCursor, x: InitOk): void {
+    write6(bc, x.clusterId)
+    bare.writeBool(bc, x.created)
+    write10(bc, x.restoredFrom)
+    bare.writeBool(bc, x.forming)
+    write17(bc, x.purgesTombstones)
+    writeTexts(bc, x.outside)
+    writeTexts(bc, x.waitingFor)
+}
+
+function read18(bc: bare.ByteCursor): Hex32 | null {
+    return bare.readBool(bc) ? readHex32(bc) : null
+}
+
+function write18(bc: bare.ByteCursor, x: Hex32 | null): void {
+    bare.writeBool(bc, x != null)
+    if (x != null) {
+        writeHex32(bc, x)
+    }
+}
+
+/**
+ * `preview` is the beginning of the value, and `sha256` the hash of all of it. An absent key has only a version.
+ */
+export type KeyCopyOk = {
+    readonly version: number
+    readonly preview: MaybeBytes
+    readonly valueBytes: number | null
+    readonly sha256: Hex32 | null
+}
+
+export function readKeyCopyOk(bc: bare.ByteCursor): KeyCopyOk {
+    return {
+        version: bare.readUintSafe(bc),
+        preview: readMaybeBytes(bc),
+        valueBytes: read1(bc),
+        sha256: read18(bc),
+    }
+}
+
+export function writeKeyCopyOk(bc: bare.ByteCursor, x: KeyCopyOk): void {
+    bare.writeUintSafe(bc, x.version)
+    writeMaybeBytes(bc, x.preview)
+    write1(bc, x.valueBytes)
+    write18(bc, x.sha256)
+}
+
+/**
+ * JSON in UTF-8, bounded only by the size of a reply.
+ */
+export type Json = scalars.Json
+
+export const readJson = scalars.readJson
+
+export const writeJson = scalars.writeJson
+
+/**
+ * A document that the sender of the query passes on to its own client.
+ */
+export type Document = {
+    readonly json: Json
+}
+
+export function readDocument(bc: bare.ByteCursor): Document {
+    return {
+        json: readJson(bc),
+    }
+}
+
+export function writeDocument(bc: bare.ByteCursor, x: Document): void {
+    writeJson(bc, x.json)
+}
+
 export type Reply =
     | { readonly tag: "PreAcceptOk"; readonly val: PreAcceptOk }
     | { readonly tag: "AcceptOk"; readonly val: AcceptOk }
@@ -4084,6 +4834,14 @@ export type Reply =
     | { readonly tag: "NotedKvValue"; readonly val: NotedKvValue }
     | { readonly tag: "PayloadMissing"; readonly val: PayloadMissing }
     | { readonly tag: "Inspected"; readonly val: Inspected }
+    | { readonly tag: "ReportsOk"; readonly val: ReportsOk }
+    | { readonly tag: "StoreFullOk"; readonly val: StoreFullOk }
+    | { readonly tag: "EndDigestOk"; readonly val: EndDigestOk }
+    | { readonly tag: "SnapshotEnd"; readonly val: SnapshotEnd }
+    | { readonly tag: "CandidateOk"; readonly val: CandidateOk }
+    | { readonly tag: "InitOk"; readonly val: InitOk }
+    | { readonly tag: "KeyCopyOk"; readonly val: KeyCopyOk }
+    | { readonly tag: "Document"; readonly val: Document }
 
 export function readReply(bc: bare.ByteCursor): Reply {
     const offset = bc.offset
@@ -4147,6 +4905,22 @@ export function readReply(bc: bare.ByteCursor): Reply {
             return { tag: "PayloadMissing", val: null }
         case 28:
             return { tag: "Inspected", val: readInspected(bc) }
+        case 29:
+            return { tag: "ReportsOk", val: readReportsOk(bc) }
+        case 30:
+            return { tag: "StoreFullOk", val: readStoreFullOk(bc) }
+        case 31:
+            return { tag: "EndDigestOk", val: readEndDigestOk(bc) }
+        case 32:
+            return { tag: "SnapshotEnd", val: readSnapshotEnd(bc) }
+        case 33:
+            return { tag: "CandidateOk", val: readCandidateOk(bc) }
+        case 34:
+            return { tag: "InitOk", val: readInitOk(bc) }
+        case 35:
+            return { tag: "KeyCopyOk", val: readKeyCopyOk(bc) }
+        case 36:
+            return { tag: "Document", val: readDocument(bc) }
         default: {
             bc.offset = offset
             throw new bare.BareError(offset, "invalid tag")
@@ -4296,6 +5070,46 @@ export function writeReply(bc: bare.ByteCursor, x: Reply): void {
         case "Inspected": {
             bare.writeU8(bc, 28)
             writeInspected(bc, x.val)
+            break
+        }
+        case "ReportsOk": {
+            bare.writeU8(bc, 29)
+            writeReportsOk(bc, x.val)
+            break
+        }
+        case "StoreFullOk": {
+            bare.writeU8(bc, 30)
+            writeStoreFullOk(bc, x.val)
+            break
+        }
+        case "EndDigestOk": {
+            bare.writeU8(bc, 31)
+            writeEndDigestOk(bc, x.val)
+            break
+        }
+        case "SnapshotEnd": {
+            bare.writeU8(bc, 32)
+            writeSnapshotEnd(bc, x.val)
+            break
+        }
+        case "CandidateOk": {
+            bare.writeU8(bc, 33)
+            writeCandidateOk(bc, x.val)
+            break
+        }
+        case "InitOk": {
+            bare.writeU8(bc, 34)
+            writeInitOk(bc, x.val)
+            break
+        }
+        case "KeyCopyOk": {
+            bare.writeU8(bc, 35)
+            writeKeyCopyOk(bc, x.val)
+            break
+        }
+        case "Document": {
+            bare.writeU8(bc, 36)
+            writeDocument(bc, x.val)
             break
         }
     }

@@ -1,16 +1,15 @@
 /**
- * Maps requests of version 1 to the latest types, and back. Where both have the same fields, the
+ * Maps requests of the schema to the types of messages.ts, and back. Where both have the same fields, the
  * compiler checks it.
  */
 import { unreachable } from "../assert.ts";
 import { MalformedError } from "../errors.ts";
 import { SLOT_MAX } from "../ids.ts";
 import type { PeerRequest, SlotRange } from "../messages.ts";
-import type * as v1 from "./generated/v1.ts";
-import { requestFromTunnel, requestToTunnel } from "./v1-tunnel.ts";
+import type * as wire from "./generated/v2.ts";
 import { payloadFromWire, payloadToWire, valueFromWire, valueToWire } from "./v1-values.ts";
 
-export function requestFromV1(request: v1.Request): PeerRequest {
+export function requestFromWire(request: wire.Request): PeerRequest {
   switch (request.tag) {
     case "PreAccept": {
       const { epoch, id, payload, deps } = request.val;
@@ -38,16 +37,18 @@ export function requestFromV1(request: v1.Request): PeerRequest {
       return { kind: "waiting", ...request.val };
     case "ReadIndex":
       return { kind: "readIndex", ...request.val };
+    case "ReadIndexAll":
+      return { kind: "readIndexAll", ...request.val };
     case "Sync":
       return { kind: "sync", ...request.val.state };
     case "DownloadInstances":
-      return { kind: "downloadInstances", ranges: request.val.ranges.map(rangeFromV1) };
+      return { kind: "downloadInstances", ranges: request.val.ranges.map(rangeFromWire) };
     case "KvGet":
       return { kind: "kvGet", ...request.val };
     case "HealthCheck":
       return { kind: "healthCheck" };
     default:
-      return controlFromV1(request);
+      return controlFromWire(request);
   }
 }
 
@@ -60,13 +61,14 @@ type DataTag =
   | "Validate"
   | "Waiting"
   | "ReadIndex"
+  | "ReadIndexAll"
   | "Sync"
   | "DownloadInstances"
   | "KvGet"
   | "HealthCheck";
 
-/** The requests about configurations and snapshots. */
-function controlFromV1(request: Exclude<v1.Request, { tag: DataTag }>): PeerRequest {
+/** The requests about configurations and snapshots, and the queries. */
+function controlFromWire(request: Exclude<wire.Request, { tag: DataTag }>): PeerRequest {
   switch (request.tag) {
     case "BeginLearning":
       return { kind: "beginLearning", ...request.val };
@@ -89,18 +91,36 @@ function controlFromV1(request: Exclude<v1.Request, { tag: DataTag }>): PeerRequ
     case "SnapshotPage":
       return { kind: "snapshotPage", ...request.val };
     case "SnapshotChanges":
-      return requestFromTunnel(request.val.after);
+      return { kind: "snapshotChanges", ...request.val };
+    case "Reports":
+      return { kind: "reports" };
+    case "StoreFull":
+      return { kind: "storeFull" };
+    case "EndDigest":
+      return { kind: "endDigest", ...request.val };
+    case "Inspect":
+      return { kind: "inspect", ...request.val };
+    case "Candidate":
+      return { kind: "candidate" };
+    case "Init":
+      return { kind: "init", ...request.val };
+    case "KeyCopy":
+      return { kind: "keyCopy", ...request.val };
+    case "InstanceView":
+      return { kind: "instanceView", ...request.val };
+    case "OwnView":
+      return { kind: "ownView", ...request.val };
     default:
       return unreachable(request);
   }
 }
 
-function rangeFromV1(range: v1.SlotRange): SlotRange {
+function rangeFromWire(range: wire.SlotRange): SlotRange {
   if (range.from > SLOT_MAX || range.to > SLOT_MAX) throw new MalformedError("slot out of range");
   return range;
 }
 
-export function requestToV1(request: PeerRequest): v1.Request {
+export function requestToWire(request: PeerRequest): wire.Request {
   switch (request.kind) {
     case "preAccept": {
       const { epoch, id, payload, deps } = request;
@@ -126,6 +146,8 @@ export function requestToV1(request: PeerRequest): v1.Request {
       return { tag: "Waiting", val: request };
     case "readIndex":
       return { tag: "ReadIndex", val: request };
+    case "readIndexAll":
+      return { tag: "ReadIndexAll", val: request };
     case "sync":
       return { tag: "Sync", val: { state: request } };
     case "downloadInstances":
@@ -135,7 +157,7 @@ export function requestToV1(request: PeerRequest): v1.Request {
     case "healthCheck":
       return { tag: "HealthCheck", val: null };
     default:
-      return controlToV1(request);
+      return controlToWire(request);
   }
 }
 
@@ -148,12 +170,13 @@ type DataKind =
   | "validate"
   | "waiting"
   | "readIndex"
+  | "readIndexAll"
   | "sync"
   | "downloadInstances"
   | "kvGet"
   | "healthCheck";
 
-function controlToV1(request: Exclude<PeerRequest, { kind: DataKind }>): v1.Request {
+function controlToWire(request: Exclude<PeerRequest, { kind: DataKind }>): wire.Request {
   switch (request.kind) {
     case "beginLearning":
       return { tag: "BeginLearning", val: request };
@@ -173,15 +196,28 @@ function controlToV1(request: Exclude<PeerRequest, { kind: DataKind }>): v1.Requ
       return { tag: "ClosePrepare", val: request };
     case "closeAccept":
       return { tag: "CloseAccept", val: request };
-    case "reports":
-    case "storeFull":
-    case "endDigest":
-    case "inspect":
-      return { tag: "SnapshotChanges", val: { after: requestToTunnel(request) } };
     case "snapshotPage":
       return { tag: "SnapshotPage", val: request };
     case "snapshotChanges":
       return { tag: "SnapshotChanges", val: request };
+    case "reports":
+      return { tag: "Reports", val: null };
+    case "storeFull":
+      return { tag: "StoreFull", val: null };
+    case "endDigest":
+      return { tag: "EndDigest", val: request };
+    case "inspect":
+      return { tag: "Inspect", val: request };
+    case "candidate":
+      return { tag: "Candidate", val: null };
+    case "init":
+      return { tag: "Init", val: request };
+    case "keyCopy":
+      return { tag: "KeyCopy", val: request };
+    case "instanceView":
+      return { tag: "InstanceView", val: request };
+    case "ownView":
+      return { tag: "OwnView", val: request };
     default:
       return unreachable(request);
   }
