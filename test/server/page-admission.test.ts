@@ -77,7 +77,7 @@ test("lists that wait for a quorum do not delay a local one", async (t) => {
   const cluster = await formed(t);
   const { replica, store } = cluster.process(1);
   const { app } = await virtualServer(t, { replica, store });
-  cluster.intercept(({ request }) => (request.kind === "readIndex" ? 500 : "deliver"));
+  cluster.intercept(({ request }) => (request.kind === "readIndexAll" ? 500 : "deliver"));
   let finished = 0;
   const waiting = Array.from({ length: 40 }, () => app.inject("/v1/kv").then(() => finished++));
   await virtualClock.sleep(100);
