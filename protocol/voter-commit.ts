@@ -4,7 +4,6 @@
  */
 import { chainOf, linkOf } from "./chain.ts";
 import { ownerOf } from "./ids.ts";
-import type { Limits } from "./limits.ts";
 import type { AcceptorReply, AcceptorRequest, PeerRequestOf } from "./messages.ts";
 import { thresholds } from "./quorum.ts";
 import type { ChainLink, Epoch, View } from "./types.ts";
@@ -13,9 +12,9 @@ import type { ChainLink, Epoch, View } from "./types.ts";
  * Whether a voter commits what it accepts from the owner in this epoch. That needs a slow quorum of
  * two, since the voter knows of no other accepts (PROPOSAL 24a).
  */
-export function votersCommitIn(chain: readonly ChainLink[], epoch: Epoch, limits: Limits): boolean {
+export function votersCommitIn(chain: readonly ChainLink[], epoch: Epoch): boolean {
   const link = linkOf(chain, epoch);
-  return limits.voterCommits === 1 && link !== null && thresholds(link.voters.length).slow === 2;
+  return link !== null && thresholds(link.voters.length).slow === 2;
 }
 
 /**
@@ -26,17 +25,13 @@ export function impliedCommit(
   view: View,
   request: AcceptorRequest,
   reply: AcceptorReply,
-  limits: Limits,
 ): PeerRequestOf<"commit"> | null {
   if (request.kind !== "accept" || reply.kind !== "acceptOk") return null;
   const { id, epoch, ballot, value, deps } = request;
   // Only the owner accepts before it sends Accept (PROPOSAL 20). The coordinator of a recovery may
   // never accept its own proposal.
   if (ballot.counter !== 0 || value === "nop") return null;
-  if (
-    view.get("replica", "")?.self === ownerOf(id) ||
-    !votersCommitIn(chainOf(view), epoch, limits)
-  )
+  if (view.get("replica", "")?.self === ownerOf(id) || !votersCommitIn(chainOf(view), epoch))
     return null;
   return { kind: "commit", id, epoch, value, deps };
 }

@@ -65,7 +65,7 @@ export async function commitReported(
   deps: Deps,
   path: CommitPath,
 ): Promise<void> {
-  const mayBeUnsent = value !== "nop" && votersCommitIn(ctx.identity.chain, at.epoch, ctx.limits);
+  const mayBeUnsent = value !== "nop" && votersCommitIn(ctx.identity.chain, at.epoch);
   await (mayBeUnsent
     ? commitValue(ctx, at, value, deps, path)
     : commitLearned(ctx, at, value, deps));

@@ -63,12 +63,7 @@ function voterCommits({ setup, instance, facts, round, local }: Place): RoundOut
   if (stage.kind !== "proposed" || stage.oks[local.self - 1] !== true) return [];
   const { id } = instance;
   const accept = { kind: "accept", epoch: EPOCH, id, ballot, ...stage.chosen } as const;
-  const commit = impliedCommit(
-    viewOf(setup, local),
-    accept,
-    { kind: "acceptOk", id, ballot },
-    limits,
-  );
+  const commit = impliedCommit(viewOf(setup, local), accept, { kind: "acceptOk", id, ballot });
   if (commit === null) return [];
   const chosen = { value: commit.value, deps: commit.deps };
   checkCommit(facts, chosen);

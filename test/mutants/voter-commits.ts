@@ -30,7 +30,7 @@ export const voterCommits: readonly Mutant[] = [
     HANDLER,
     "const step = stepAcceptor(tx, request, ctx.limits);",
     `const step = stepAcceptor(tx, request, ctx.limits);
-    const early = impliedCommit(tx, request, step.reply, ctx.limits);
+    const early = impliedCommit(tx, request, step.reply);
     if (early !== null) queueMicrotask(() => void commitAccepted(ctx, early));`,
     "T39",
   ),

@@ -11,7 +11,7 @@ import { openMemoryStore } from "../../proposals/store/memory.ts";
 import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import { linkText } from "../../protocol/chain.ts";
 import { ownerOf } from "../../protocol/ids.ts";
-import { type Limits, defaultLimits as limits } from "../../protocol/limits.ts";
+import { defaultLimits as limits } from "../../protocol/limits.ts";
 import { encodeMembers } from "../../protocol/members.ts";
 import { NOTHING_SETTLED } from "../../protocol/settled.ts";
 import type {
@@ -58,7 +58,7 @@ export type Stage = {
   node(datacenter: number): Node;
   live(): Node[];
   addDatacenter(number: number): Promise<Node>;
-  restart(datacenter: number, limits?: Limits): Promise<Node>;
+  restart(datacenter: number): Promise<Node>;
   /**
    * Makes the datacenter's other server the one that `node` returns, and starts it if there is
    * none.
@@ -103,8 +103,8 @@ export function createStage(watch: (event: MessageEvent) => void = () => {}): St
     siteAt: (url) => Number(/\d+/.exec(url)?.[0] ?? 0),
     rest,
   });
-  const open = async (datacenter: SimDatacenter, own: Limits = world.limits): Promise<Node> => {
-    const node = await openNode(world, datacenter, network.peers, own);
+  const open = async (datacenter: SimDatacenter): Promise<Node> => {
+    const node = await openNode(world, datacenter, network.peers, world.limits);
     nodes.set(datacenter.number, node);
     return node;
   };
@@ -130,11 +130,11 @@ export function createStage(watch: (event: MessageEvent) => void = () => {}): St
       followNames(stage, datacenter);
       return open(datacenter);
     },
-    async restart(number, own) {
+    async restart(number) {
       const datacenter = datacenters.get(number);
       if (datacenter === undefined || alive(number) !== null)
         throw new ScriptError(`replica ${number} is not down`);
-      return open(datacenter, own);
+      return open(datacenter);
     },
     async switchServer(number) {
       const present = stage.node(number);

@@ -146,14 +146,6 @@ export const steps: readonly Form[] = [
     },
   },
   {
-    pattern: form(String.raw`downgrade (\d+)`),
-    async play(stage, [datacenter]) {
-      stage.node(Number(datacenter)).kill();
-      await stage.restart(Number(datacenter), { ...stage.world.limits, voterCommits: 0 });
-      await syncAll(stage);
-    },
-  },
-  {
     pattern: form(String.raw`switch server (\d+)`),
     async play(stage, [datacenter]) {
       await stage.switchServer(Number(datacenter));
