@@ -1,6 +1,6 @@
 /**
- * Maps replies of the schema to the types of messages.ts, and back. Where both have the same fields, the
- * compiler checks it.
+ * Maps replies of the schema to the types of messages.ts, and back. Where both have the same
+ * fields, the compiler checks it.
  */
 import { unreachable } from "../assert.ts";
 import { MalformedError } from "../errors.ts";
