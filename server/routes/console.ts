@@ -156,7 +156,7 @@ export function createOverviewPart(deps: AppDeps): OverviewPart {
 export async function ownView(
   deps: AppDeps,
   getReconfiguration: () => Promise<ReconfigurationView | null> = () => reconfigurationSoon(deps),
-): Promise<OwnView & { readonly settingsProblems: readonly string[] }> {
+): Promise<OwnView> {
   const { replica } = deps;
   const report = replica.report();
   const atMs = deps.clock.monotonicMs();

@@ -8,7 +8,7 @@ import { createMetrics } from "../../server/telemetry/metrics.ts";
 import { writeEverywhere } from "../proposals/damage-suite.ts";
 import { serveDatacenter, servedCluster } from "../support/served-cluster.ts";
 import { set } from "../support/virtual-cluster.ts";
-import { runCli, startStub } from "./api-stub.ts";
+import { runCli } from "./api-stub.ts";
 
 test("verify, doctor, backup and accept-loss, as more and more stores are damaged", async (t) => {
   const { cluster, places } = await servedCluster(t, { tokens: [] });

@@ -75,7 +75,7 @@ test("no module matches a message of Epoxy", () => {
     // The messages of Redis, PostgreSQL, Commander and Consul's API.
     /^proposals\/store\/(redis|postgres)\/|^cli\/run\.ts$|^consul\/http\/kv-routes\.ts$/,
     // Version 1 of the peer protocol has no code for some refusals.
-    /^workflows\/details\.ts$|^protocol\/wire\/v1-/,
+    /^protocol\/wire\/v1-/,
     // These only lay out a message for display.
     /^console\/screens\/keys\/read-import\.ts$/,
     /^(console\/ui\/notice\.tsx|lib\/health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
