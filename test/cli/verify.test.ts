@@ -26,20 +26,17 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
   await writeEverywhere(cluster, set("a", "1"), set("b", "1"), set("c", "1"));
   const good = join(folder, "good.backup");
 
-  await t.test(
-    "intact stores agree, and a member that does not reply is not verified",
-    async () => {
-      await run(1, ["verify"], 0, /^\d+ records checked in dc-1, dc-2, dc-3: no differences\n$/);
-      await run(3, ["backup", good], 0, /3 keys/);
-      cluster.intercept(({ to, request }) =>
-        to === 2 && request.kind === "inspect" ? "lost" : "deliver",
-      );
-      await run(1, ["verify"], 4, /in dc-1, dc-3: no differences\ndc-2 was not verified: /);
-      cluster.intercept(null);
-      for (const query of ["cursor=%%", "cursor=eg", "skip=dc-2"])
-        assert.equal((await fetch(`${places[0].apiUrl}/v1/verify?${query}`)).status, 400);
-    },
-  );
+  await t.test("intact stores agree, and a member that refuses is not verified", async () => {
+    await run(1, ["verify"], 0, /^\d+ records checked in dc-1, dc-2, dc-3: no differences\n$/);
+    await run(3, ["backup", good], 0, /3 keys/);
+    cluster.intercept(({ to, request }) =>
+      to === 2 && request.kind === "inspect" ? "refused" : "deliver",
+    );
+    await run(1, ["verify"], 4, /in dc-1, dc-3: no differences\ndc-2 was not verified: /);
+    cluster.intercept(null);
+    for (const query of ["cursor=%%", "cursor=eg", "skip=dc-2"])
+      assert.equal((await fetch(`${places[0].apiUrl}/v1/verify?${query}`)).status, 400);
+  });
 
   await t.test("a difference is reported, and /readyz names no key", async () => {
     const old = records(3).get("v:a");
