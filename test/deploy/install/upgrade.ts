@@ -1,7 +1,7 @@
 /**
  * `node --import tsx test/deploy/install/upgrade.ts [COMMIT [STORE [SERVERS [LEARNERS]]]]`, in the
- * release step `upgrade`: a rolling upgrade of a real earlier build, by default the previous release
- * on Redis, with three voters and no learner. With several servers in a datacenter, both builds
+ * release step `upgrade`: a rolling upgrade of a real build, by default the previous release on
+ * Redis, with three voters and no learner. With several servers in a datacenter, both builds
  * serve from one store for a while. Every process is restarted from this build, back from the
  * earlier one, and from this one again. Then the cluster gets the newest format and a lock.
  * Meanwhile programs with the earlier client library and with this one read, write and take ordered
