@@ -64,8 +64,6 @@ export const SETS = {
   lateClaim: "s:lateClaim",
 } as const;
 
-export const LEASE_PREFIX: string = PREFIXES.lease;
-/**
  * The prefix of every Redis key that the store uses. The shipped ACL and the checks of an installed
  * one are derived from this list.
  */
