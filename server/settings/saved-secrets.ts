@@ -15,7 +15,13 @@ import {
   TOKEN_CHARACTERS_MIN,
 } from "../access/tokens.ts";
 import type { ConfigFile, ReadFile } from "./config-file.ts";
-import { lacksToken, parseTokenLine, secretLinesOf } from "./secret-lines.ts";
+import {
+  commentsOf,
+  lacksToken,
+  parseTokenLine,
+  secretLinesOf,
+  withoutComments,
+} from "./secret-lines.ts";
 import { areSameSecrets, differsFromFile, type SecretVariables } from "./secret-variables.ts";
 import { type Environment, FROM_FILE, variable } from "./sources.ts";
 import { passphraseVariable } from "./tls.ts";
@@ -77,7 +83,7 @@ export function temporalKeyProblem(key: Secret | null): string | null {
 /** Keeps line ends and quotes around a secret, since other datacenters may sign with them. */
 function peerSecrets(
   { environment, file, readFile }: Input,
-  { problems }: Diagnostics,
+  { problems, warnings }: Diagnostics,
 ): Found<Secret> {
   const current = asGiven(environment, "EPOXY_PEER_SECRET");
   const previous = asGiven(environment, "EPOXY_PEER_SECRET_PREVIOUS");
@@ -92,7 +98,11 @@ function peerSecrets(
     const given = texts;
     source = "EPOXY_PEER_SECRET_FILE";
     try {
-      texts = secretLinesOf(readFile(path)).map((line) => line.trim());
+      texts = secretsIn(readFile(path));
+      if (/[\0\ufffd]/.test(texts.join()))
+        warnings.push(
+          `EPOXY_PEER_SECRET_FILE ${path} is not text in UTF-8: the other datacenters need the same bytes`,
+        );
       if (texts.length === 0) problems.push(`EPOXY_PEER_SECRET_FILE ${path} is empty`);
       else if (current.length > 0 && !areSameSecrets(given, texts))
         problems.push(differsFromFile("EPOXY_PEER_SECRET", path));
@@ -116,6 +126,25 @@ function peerSecrets(
     values: texts.map((text) => new Secret(text)),
     source: texts.length === 0 ? undefined : source,
   };
+}
+
+/**
+ * The secrets of a file, one a line. Bytes that are not UTF-8 count as they are, because the other
+ * datacenters may sign with such a secret.
+ *
+ * @throws InputError
+ */
+function secretsIn(bytes: Uint8Array): string[] {
+  const raw = Buffer.from(bytes)
+    .toString()
+    .split("\n")
+    .map((line) => line.trim())
+    .filter((line) => line !== "");
+  const lines = withoutComments(raw);
+  const hasUtf16Comment =
+    commentsOf(lines.map((line) => line.replace(/[\0\ufffd]/g, ""))).length > 0;
+  const areSecrets = lines.length <= PEER_SECRETS_MAX && lines.every(isLong) && !hasUtf16Comment;
+  return areSecrets ? lines : secretLinesOf(bytes).map((line) => line.trim());
 }
 
 /**

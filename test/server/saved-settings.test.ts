@@ -179,21 +179,23 @@ describe("secrets and tokens", () => {
     );
   });
 
-  test("a file of secrets in UTF-16 is read without a final newline", () =>
-    assert.equal(inFile(utf16(secret)).peerSecrets[0]?.reveal(), secret));
+  test("a peer secret that is not UTF-8 stays the same secret, with a warning", () => {
+    const { peerSecrets, warnings } = inFile(Buffer.alloc(32, 0xe9));
+    assert.equal(peerSecrets[0]?.reveal(), "\ufffd".repeat(32));
+    assert.match(warnings.join(), /EPOXY_PEER_SECRET_FILE s is not text in UTF-8/);
+  });
 
-  test("a carriage return alone also ends a secret", () =>
-    assert.equal(inFile(Buffer.from(`${secret}\r${secret.toUpperCase()}`)).peerSecrets.length, 2));
+  test("a comment beside a peer secret may be in any code page", () =>
+    assert.equal(
+      inFile(Buffer.from(`# caf\xe9\n${secret}\n`, "latin1")).peerSecrets[0]?.reveal(),
+      secret,
+    ));
 
-  for (const [name, bytes, column] of [
-    ["random bytes", Buffer.alloc(32, 0xe9), 1],
-    ["UTF-16 without a byte-order mark", Buffer.from(secret, "utf16le"), 2],
-  ])
-    test(`a file of ${name} is rejected with its line and column`, () =>
-      assert.throws(() => inFile(bytes), {
-        name: "ConfigError",
-        message: new RegExp(`FILE s: line 1, column ${column}: it is not saved as UTF-8`),
-      }));
+  test("a file that is neither text nor a secret is rejected with its line and column", () =>
+    assert.throws(() => inFile(Buffer.from("caf\xe9", "latin1")), {
+      name: "ConfigError",
+      message: /FILE s: line 1, column 4: it is not saved as UTF-8/,
+    }));
 
   test("a token's trailing newline is stripped, and a token that is too long is rejected", () => {
     assert.equal(load({ EPOXY_READ_TOKEN: `${secret}\n` }).tokens[0]?.token.reveal(), secret);
