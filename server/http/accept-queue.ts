@@ -4,24 +4,23 @@
  * A renewal on a new connection would then wait there for a minute, behind thousands of lists.
  */
 import type { Server } from "node:net";
-import { setImmediate } from "node:timers/promises";
+import type { Clock } from "../../proposals/ports.ts";
 
 /** Connections that never stop arriving delay the long work only this much. */
 const WAIT_MS_MAX = 1_000;
 
 /** @returns a function that long work awaits, so that waiting connections are accepted first */
-export function acceptFirst(server: Server): () => Promise<void> | undefined {
+export function acceptFirst(server: Server, clock: Clock): () => Promise<void> | undefined {
   let hasAccepted = false;
   let accepting: Promise<void> | undefined;
   server.on("connection", () => (hasAccepted = true));
 
   async function accept(): Promise<void> {
-    const endMs = performance.now() + WAIT_MS_MAX;
-    while (hasAccepted && performance.now() < endMs) {
+    const endMs = clock.monotonicMs() + WAIT_MS_MAX;
+    while (hasAccepted && clock.monotonicMs() < endMs) {
       hasAccepted = false;
-      // Only the second one is certain to follow a poll of the sockets.
-      await setImmediate();
-      await setImmediate();
+      // Only the second turn is certain to follow a poll of the sockets.
+      await new Promise<void>((resolve) => clock.afterTurn(() => clock.afterTurn(resolve)));
     }
     accepting = undefined;
   }

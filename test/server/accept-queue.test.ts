@@ -2,19 +2,17 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { test } from "node:test";
-import { formed } from "../support/virtual-cluster.ts";
-import { virtualServer } from "../support/virtual-servers.ts";
+import { fakeApp, fakeReplica } from "./fake-replica.ts";
 
 test("connections that wait are accepted before a page is read", async (t) => {
-  const cluster = await formed(t, { datacenters: 1 });
-  const { replica, store } = cluster.process(1);
   let accepted = 0;
   let atFirstPage: number | undefined;
   const list = async () => {
     atFirstPage ??= accepted;
     return { entries: [], folders: [], next: null };
   };
-  const { app } = await virtualServer(t, { replica: { ...replica, list }, store });
+  const { app } = fakeApp({ replica: { ...fakeReplica(), list } });
+  t.after(() => app.close());
   app.server.on("connection", () => accepted++);
   await app.listen({ host: "127.0.0.1", port: 0 });
   const sockets = Array.from({ length: 50 }, () => connect(app.server.address().port, "127.0.0.1"));
