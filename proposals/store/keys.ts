@@ -64,6 +64,7 @@ export const SETS = {
   lateClaim: "s:lateClaim",
 } as const;
 
+/**
  * The prefix of every Redis key that the store uses. The shipped ACL and the checks of an installed
  * one are derived from this list.
  */
