@@ -9,9 +9,9 @@ const OWNER_ASSUMED = `replies.has(ownerOf(id)) ? thresholds : ${ONE_FEWER}`;
 
 /** Each mutant breaks a condition of the relay, or of rule k or l (PROPOSAL 28a, 33a and 33b). */
 export const finishedWrites: readonly Mutant[] = [
-  mutant("33a: no rule k", RULES, K, "null", "T45"),
-  mutant("33a: one vote fewer is enough", RULES, K, `slowPathValue(${ONE_FEWER}, agreed)`, "T46"),
-  mutant("33a: votes that differ from D0 skip Validate", RULES, K, L, "T46"),
+  mutant("33a: no rule k", RULES, K, "null", "T44"),
+  mutant("33a: one vote fewer is enough", RULES, K, `slowPathValue(${ONE_FEWER}, agreed)`, "T45"),
+  mutant("33a: votes that differ from D0 skip Validate", RULES, K, L, "T45"),
   mutant(
     "33a: the owner counts without a reply",
     RULES,
@@ -19,13 +19,13 @@ export const finishedWrites: readonly Mutant[] = [
     `slowPathValue(${OWNER_ASSUMED}, agreed)`,
     "proposals/relay: has lost its vote",
   ),
-  mutant("33b: no rule l", RULES, L, "null", "T46"),
+  mutant("33b: no rule l", RULES, L, "null", "T45"),
   mutant(
     "33b: one vote fewer is enough",
     RULES,
     L,
     `slowPathValue(${ONE_FEWER}, preaccepted)`,
-    "T46",
+    "T45",
   ),
   mutant(
     "33b: the owner counts without a reply",
@@ -39,14 +39,14 @@ export const finishedWrites: readonly Mutant[] = [
     RULES,
     "votes.map(({ deps }) => deps).reduce(unionDeps, initDeps)",
     "initDeps",
-    "T46",
+    "T45",
   ),
   mutant(
     "33b: the fallback is lost in Validate",
     RULES,
     "agreed.length, fallback }",
     "agreed.length, fallback: NOP }",
-    "T46",
+    "T45",
   ),
   mutant(
     "33b: the initial payloads may differ",
@@ -67,12 +67,12 @@ export const finishedWrites: readonly Mutant[] = [
     "proposals/recovery/recover.ts",
     "state.relay.send(record, voters)",
     "void 0",
-    "T45",
+    "T44",
   ),
-  mutant("28a: the relay has the coordinator's deps", RELAY, "initDeps: deps }", "deps }", "T46"),
-  mutant("28a: the owner is sent the relay", RELAY, " || to === ownerOf(id)", "", "T45"),
-  mutant("28a: the owner relays", RELAY, "self === ownerOf(id) || ", "", "T45"),
-  mutant("28a: a frozen voter relays", RELAY, ' || hasStatus(ctx, "frozen")', "", "T45"),
+  mutant("28a: the relay has the coordinator's deps", RELAY, "initDeps: deps }", "deps }", "T45"),
+  mutant("28a: the owner is sent the relay", RELAY, " || to === ownerOf(id)", "", "T44"),
+  mutant("28a: the owner relays", RELAY, "self === ownerOf(id) || ", "", "T44"),
+  mutant("28a: a frozen voter relays", RELAY, ' || hasStatus(ctx, "frozen")', "", "T44"),
   mutant(
     "28a: a large payload is relayed",
     RELAY,

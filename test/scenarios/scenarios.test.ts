@@ -31,7 +31,7 @@ test("no schedule is missing", () => {
   const numbers = (letter: string, count: number) =>
     Array.from({ length: count }, (_, i) => `${letter}${`${i + 1}`.padStart(2, "0")}`);
   const missing = [
-    ...numbers("T", 47),
+    ...numbers("T", 46),
     ...numbers("N", 9),
     "E1",
     "E2",

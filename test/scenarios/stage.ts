@@ -214,6 +214,7 @@ export async function formCluster(stage: Stage, voters: number): Promise<void> {
     settled: NOTHING_SETTLED,
     members,
     previousHash: "",
+    format: stage.world.formats.newest,
   };
   const link: ChainLink = { ...unhashed, hash: sha256(linkText(unhashed)) };
   for (const self of ids) {
