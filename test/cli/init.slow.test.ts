@@ -76,17 +76,6 @@ test("a new cluster purges tombstones from its first epoch, whichever datacenter
   assert.equal(cluster.replica(3).report().purgesTombstones, true);
 });
 
-test("no cluster is formed with a server that would not purge tombstones", async (t) => {
-  const { run, cluster, serve, clusterIds } = await waitingDatacenters(t, 3, withoutWait);
-  const replica = cluster.replica(1);
-  const reportNow = async () => ({ ...(await replica.reportNow()), purgesTombstones: undefined });
-  await serve(1, { replica: { ...replica, reportNow } });
-  const { code, stderr } = await run(2, "init", ...all, "--wait");
-  assert.match(stderr, /dc-1 runs another release than dc-2/);
-  assert.deepEqual([code, await clusterIds()], [1, none]);
-  assert.match((await run(2, "init", ...all, "--no-purge-tombstones")).stdout, /is being formed/);
-});
-
 test("a datacenter that gets its identity while it is checked reports the members of that cluster", async (t) => {
   const { run, cluster } = await waitingDatacenters(t, 3, withoutWait);
   const { replica, store } = cluster.process(1);

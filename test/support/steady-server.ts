@@ -18,10 +18,7 @@ function timeout(ms: number): AbortSignal {
   return controller.signal;
 }
 
-/**
- * Puts `AbortSignal.timeout` on the steady clock until the test ends. Requests between the consoles
- * and stream upgrades use it.
- */
+/** Puts `AbortSignal.timeout` on the steady clock until the test ends. */
 export function useSteadyTimeouts(t: { after(run: () => unknown): void }): void {
   users++;
   AbortSignal.timeout = timeout;
