@@ -12,13 +12,13 @@ import { startBenchCluster } from "../cli/bench/local-cluster.ts";
 import { systemRuntime } from "../epoxy-client/src/core/runtime.ts";
 import { createRequestKeys } from "../epoxy-client/src/transport/request-keys.ts";
 import type { Transaction } from "../proposals/ports.ts";
-import type { DatabaseStore } from "../proposals/store/database.ts";
-import { inspectRedis } from "../proposals/store/redis/inspect.ts";
-import { openRedisStore } from "../proposals/store/redis/store.ts";
 import { instanceId } from "../protocol/ids.ts";
 import { defaultLimits, fixedLimits } from "../protocol/limits.ts";
 import type { Key, ReplicaId, Slot, Write } from "../protocol/types.ts";
 import { readOptions } from "../scripts/options.mjs";
+import type { DatabaseStore } from "../store/database.ts";
+import { inspectRedis } from "../store/redis/inspect.ts";
+import { openRedisStore } from "../store/redis/store.ts";
 
 const options = readOptions(import.meta.url, {
   keys: { type: "string", default: "100000" },

@@ -18,8 +18,8 @@ import { integer, numberOf } from "../cli/context.ts";
 import { limits } from "../cli/dev/layout.ts";
 import { UsageError } from "../cli/exit.ts";
 import { table } from "../cli/output.ts";
-import { isPostgresUrl } from "../proposals/store/postgres/url.ts";
 import { readOptions } from "../scripts/options.mjs";
+import { isPostgresUrl } from "../store/postgres/url.ts";
 import {
   describeHardware,
   describeLoadAverage,

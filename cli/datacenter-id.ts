@@ -2,9 +2,10 @@
  * Finds a datacenter by the name or id that a user gives. Digits are always an id, even if a
  * datacenter has that name.
  */
+
+import { describeStep, stepsInProgress } from "../admin/health/change-steps.ts";
 import type { Client } from "../epoxy-client/src/client.ts";
 import type { Member } from "../epoxy-client/src/core/types.ts";
-import { describeStep, stepsInProgress } from "../lib/health/change-steps.ts";
 import { integer } from "./context.ts";
 import { UsageError } from "./exit.ts";
 

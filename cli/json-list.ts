@@ -2,7 +2,7 @@
  * Prints one JSON document whose list is written page by page, because all pages may not fit into
  * memory.
  */
-import { inJson } from "../lib/input/json-lines.ts";
+import { inJson } from "../admin/formats/json-lines.ts";
 import { drained, line, write } from "./output.ts";
 
 export type JsonList = {

@@ -1,9 +1,9 @@
 /** Prints tables for people, plain lines for pipes, and JSON for programs. */
 
 import { once } from "node:events";
+import { inJson } from "../admin/formats/json-lines.ts";
 import { fromWire, textOf, toWire, type WireBytes } from "../epoxy-client/src/core/bytes.ts";
 import { consulValueOf, describeHeader } from "../lib/input/consul-entries.ts";
-import { inJson } from "../lib/input/json-lines.ts";
 import { whyUnreadable } from "../lib/input/unreadable.ts";
 import { CommandError } from "./exit.ts";
 import { type Io, io, type Output, standardInput } from "./io.ts";

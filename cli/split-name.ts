@@ -1,5 +1,5 @@
 /** The commands' refusal of a prefix that ends within a folder's name. */
-import { refuseSplitName, SplitsName } from "../epoxy-client/src/bulk/split-name.ts";
+import { refuseSplitName, SplitsName } from "../admin/bulk/split-name.ts";
 import type { Client } from "../epoxy-client/src/client.ts";
 import type { WireBytes } from "../epoxy-client/src/core/bytes.ts";
 import type { AllowOptions } from "./allow-option.ts";

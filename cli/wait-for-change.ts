@@ -1,9 +1,9 @@
 /** Waits until a change of the members is done, by reading /v1/cluster repeatedly. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { stepsInProgress } from "../admin/health/change-steps.ts";
 import type { Client } from "../epoxy-client/src/client.ts";
 import { RequestError } from "../epoxy-client/src/core/errors.ts";
 import type { ClusterResponse, MemberStatus } from "../epoxy-client/src/core/types.ts";
-import { stepsInProgress } from "../lib/health/change-steps.ts";
 import { CommandError } from "./exit.ts";
 
 export type Goal =

@@ -6,12 +6,12 @@
 import { crc32 } from "node:zlib";
 import { type Origin, restoreKeys } from "../proposals/backup/restore.ts";
 import { type BackupEntry, takeBackup } from "../proposals/backup/take.ts";
-import { recordName } from "../proposals/store/keys.ts";
-import { createMemoryDisk, openMemoryStore } from "../proposals/store/memory.ts";
 import { EpoxyError } from "../protocol/errors.ts";
 import { isEnded } from "../protocol/leases.ts";
 import type { CommandResult, Key, KeyState, LeaseId, LeaseState } from "../protocol/types.ts";
 import { sameBytes } from "../protocol/value.ts";
+import { recordName } from "../store/keys.ts";
+import { createMemoryDisk, openMemoryStore } from "../store/memory.ts";
 import { createCluster } from "./cluster.ts";
 import { type Process, running } from "./datacenter.ts";
 import type { Ledger, Mirror } from "./invariants/ledger.ts";

@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { PeerUnreachable } from "../proposals/ports.ts";
 import { createReplica } from "../proposals/replica.ts";
-import { openMemoryStore } from "../proposals/store/memory.ts";
-import { createChecksumCodec } from "../proposals/store/record-codec.ts";
 import { EpoxyError } from "../protocol/errors.ts";
 import type { Limits } from "../protocol/limits.ts";
 import * as wire from "../protocol/wire/versioned.ts";
+import { openMemoryStore } from "../store/memory.ts";
+import { createChecksumCodec } from "../store/record-codec.ts";
 
 export const thisBuild = {
   createReplica,
@@ -28,7 +28,9 @@ const FOLDERS = ["proposals", "protocol", "lib/retry/backoff.ts"];
 
 /** Loads the replica of a commit from the git history. Its ports must be those of this build. */
 export async function loadBuild(commit: string): Promise<Build> {
-  const archive = execFileSync("git", ["archive", commit, ...FOLDERS], {
+  const hasStore = execFileSync("git", ["ls-tree", commit, "store"], { cwd: ROOT }).length > 0;
+  const store = hasStore ? "store" : "proposals/store";
+  const archive = execFileSync("git", ["archive", commit, store, ...FOLDERS], {
     cwd: ROOT,
     maxBuffer: 2 ** 30,
   });
@@ -43,8 +45,8 @@ export async function loadBuild(commit: string): Promise<Build> {
     Object.setPrototypeOf(errors.EpoxyError.prototype, EpoxyError.prototype);
     return {
       createReplica: (await load("proposals/replica.ts")).createReplica,
-      openMemoryStore: (await load("proposals/store/memory.ts")).openMemoryStore,
-      createChecksumCodec: (await load("proposals/store/record-codec.ts")).createChecksumCodec,
+      openMemoryStore: (await load(`${store}/memory.ts`)).openMemoryStore,
+      createChecksumCodec: (await load(`${store}/record-codec.ts`)).createChecksumCodec,
       PeerUnreachable: (await load("proposals/ports.ts")).PeerUnreachable,
       limits: (await load("protocol/limits.ts")).defaultLimits,
       wire: await load("protocol/wire/versioned.ts"),

@@ -1,6 +1,6 @@
 /** A simulated cluster, with controls for membership changes and fault injection. */
-import type { MemoryDisk } from "../proposals/store/memory.ts";
-import { createUnencodedCodec } from "../proposals/store/record-codec.ts";
+import type { MemoryDisk } from "../store/memory.ts";
+import { createUnencodedCodec } from "../store/record-codec.ts";
 import { type Build, thisBuild } from "./builds.ts";
 import {
   createDatacenter,

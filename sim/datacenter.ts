@@ -2,17 +2,17 @@
 
 import type { Replica } from "../proposals/api.ts";
 import type { Clock, Logger, Peers, Ports, Workflows } from "../proposals/ports.ts";
+import { sleepBy } from "../proposals/timers.ts";
+import { BUCKET_MS } from "../protocol/conflict.ts";
+import { closedHourOf } from "../protocol/idempotency.ts";
+import type { Limits } from "../protocol/limits.ts";
 import {
   createMemoryDisk,
   type MemoryDisk,
   type MemoryStore,
   type OperationOutcome,
-} from "../proposals/store/memory.ts";
-import type { RecordCodec } from "../proposals/store/record-codec.ts";
-import { sleepBy } from "../proposals/timers.ts";
-import { BUCKET_MS } from "../protocol/conflict.ts";
-import { closedHourOf } from "../protocol/idempotency.ts";
-import type { Limits } from "../protocol/limits.ts";
+} from "../store/memory.ts";
+import type { RecordCodec } from "../store/record-codec.ts";
 import { type Build, thisBuild } from "./builds.ts";
 import type { FaultProfile } from "./fault-profile.ts";
 import type { Rng } from "./random.ts";

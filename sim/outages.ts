@@ -2,8 +2,9 @@
  * Outages that outlast the bound of the log, on stores of limited capacity, with a second fault
  * during the resync (spec/TRUNCATION.md).
  */
-import { recordBytes } from "../proposals/store/memory.ts";
+
 import { frontierWithin } from "../protocol/frontier.ts";
+import { recordBytes } from "../store/memory.ts";
 import { running, type SimDatacenter } from "./datacenter.ts";
 import { type FaultDeps, hold } from "./faults.ts";
 import type { Mirror } from "./invariants/ledger.ts";

@@ -70,8 +70,8 @@ function longCommentLines(source: Source): string[] {
     .map((at) => `${source.path}:${at}`);
 }
 
-test("no comment in protocol/ or proposals/ is only a citation", () => {
-  const checked = sources.filter(({ path }) => /^(protocol|proposals)\//.test(path));
+test("no comment in protocol/, proposals/ or store/ is only a citation", () => {
+  const checked = sources.filter(({ path }) => /^(protocol|proposals|store)\//.test(path));
   assert.notEqual(checked.length, 0);
   assert.deepEqual(checked.flatMap(bareCitations), []);
 });

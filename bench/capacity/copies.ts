@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { addAll, clientOf, untilSettled } from "../../cli/dev/join.ts";
 import { apiUrl, type DatacenterPlace, storeUrl } from "../../cli/dev/layout.ts";
-import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
+import { inspectPostgres } from "../../store/postgres/inspect.ts";
 import type { LoadedCluster } from "./loaded-cluster.ts";
 import { type Peaks, peaksDuring } from "./peaks.ts";
 import { formatMegabytes, timeKeys } from "./progress.ts";

@@ -21,7 +21,7 @@ export function compile(scope: Scope): string {
     [tsc, "-p", join(packageRoot, "bench", "instructions"), "--outDir", target],
     { stdio: "inherit" },
   );
-  for (const asset of ["proposals/store/redis", "package.json"])
+  for (const asset of ["store/redis", "package.json"])
     cpSync(join(packageRoot, asset), join(target, asset), {
       recursive: true,
       filter: (file) => !file.endsWith(".ts"),

@@ -6,8 +6,8 @@ import { randomBytes } from "node:crypto";
 import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
 import { apiUrl, type DatacenterPlace, storeUrl } from "../../cli/dev/layout.ts";
 import type { StoreKind } from "../../cli/dev/stores.ts";
-import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
-import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
+import { inspectPostgres } from "../../store/postgres/inspect.ts";
+import { inspectRedis } from "../../store/redis/inspect.ts";
 import { untilReady } from "../paired/ready.ts";
 import type { Scope } from "../paired/run.ts";
 

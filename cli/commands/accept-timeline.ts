@@ -2,8 +2,9 @@
  * `epoxy accept-timeline --store URL`: lets a replica continue on a PostgreSQL with a new timeline.
  * It needs no server and no quorum.
  */
-import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
+
 import { databaseOf, printableStoreUrl } from "../../server/settings/store.ts";
+import { inspectPostgres } from "../../store/postgres/inspect.ts";
 import { CommandError, messageOf, UsageError } from "../exit.ts";
 import { json, line } from "../output.ts";
 import { storeOption } from "../store-option.ts";

@@ -1,5 +1,5 @@
 import type { Connection } from "@temporalio/client";
-import { type Finding, failure, finding, warning } from "../../lib/health/finding.ts";
+import { type Finding, failure, finding, warning } from "../../admin/health/finding.ts";
 import { temporalMinorMin } from "../../scripts/tools.mjs";
 import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";

@@ -7,20 +7,20 @@ import {
   type MoveReport,
   previewMove,
   skippedCount,
-} from "../../epoxy-client/src/bulk/move.ts";
+} from "../../admin/bulk/move.ts";
 import {
   isSkipped,
   type Move,
   type SkipReason,
   type Step,
   skipReasons,
-} from "../../epoxy-client/src/bulk/move-plan.ts";
+} from "../../admin/bulk/move-plan.ts";
 import {
   type KeyWarning,
   keyWarnings,
   leavesContents,
   slashWarning,
-} from "../../epoxy-client/src/bulk/move-warnings.ts";
+} from "../../admin/bulk/move-warnings.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { InputError } from "../../lib/input/input-error.ts";
 import { quantity } from "../../lib/input/quantity.ts";

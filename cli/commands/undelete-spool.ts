@@ -18,8 +18,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
-import type { DeletedKey } from "../../epoxy-client/src/bulk/undelete.ts";
-import type { Spool } from "../../epoxy-client/src/bulk/undelete-all.ts";
+import type { DeletedKey } from "../../admin/bulk/undelete.ts";
+import type { Spool } from "../../admin/bulk/undelete-all.ts";
 import { InputError } from "../../lib/input/input-error.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { CommandError } from "../exit.ts";

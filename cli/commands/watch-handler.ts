@@ -3,15 +3,15 @@
  * variables and on standard input.
  */
 import { closeSync } from "node:fs";
+import { inJson } from "../../admin/formats/json-lines.ts";
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import type { BatchEvent, ProgressEvent, WatchEvent } from "../../epoxy-client/src/core/types.ts";
-import { inJson } from "../../lib/input/json-lines.ts";
 import { refuseGarbled } from "../context.ts";
-import { findExecutable } from "../executable.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
-import { type Job, startJob } from "../job.ts";
+import { findExecutable } from "../job/executable.ts";
+import { type Job, startJob } from "../job/job.ts";
+import { openPipe } from "../job/pipe.ts";
 import { inBase64, note, quote } from "../output.ts";
-import { openPipe } from "../pipe.ts";
 
 export type HandlerEvent =
   ((WatchEvent | BatchEvent) & { readonly initial?: undefined }) | StateEvent;

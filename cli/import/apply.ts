@@ -3,12 +3,12 @@
  * destroys no write, lock or lease that the plan has not seen, however late it is executed.
  */
 
+import { inParallel } from "../../admin/formats/import-writes.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { fromWire, toShortWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/core/types.ts";
 import { ttlAt } from "../../lib/input/entry-formats.ts";
-import { inParallel } from "../../lib/input/import-writes.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { CommandError, exit } from "../exit.ts";
 import { quote } from "../output.ts";

@@ -3,7 +3,7 @@
  * kept in memory.
  */
 
-import { SplitNameSearch } from "../../epoxy-client/src/bulk/split-name.ts";
+import { SplitNameSearch } from "../../admin/bulk/split-name.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { queryOf, toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { clusterIdOf } from "../../epoxy-client/src/transport/cluster-id.ts";

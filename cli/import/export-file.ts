@@ -1,8 +1,10 @@
 /** Reads an export of Epoxy, Consul or etcd, and finds out whether it is complete. */
-import { SplitNameSearch } from "../../epoxy-client/src/bulk/split-name.ts";
+import { SplitNameSearch } from "../../admin/bulk/split-name.ts";
+import { EntryDecoder, STALE_EXPORT } from "../../admin/formats/entries.ts";
+import { jsonValuesOf } from "../../admin/formats/json-values.ts";
+import { repeatedKeysWarning } from "../../admin/formats/repeated-keys.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { exhaustedHeapMib } from "../../epoxy-client/src/core/heap.ts";
-import { EntryDecoder, STALE_EXPORT } from "../../lib/input/entries.ts";
 import {
   type Entry,
   type EntryFormat,
@@ -12,8 +14,6 @@ import {
 } from "../../lib/input/entry-formats.ts";
 import { InputError } from "../../lib/input/input-error.ts";
 import { NotJsonAtAll } from "../../lib/input/json.ts";
-import { jsonValuesOf } from "../../lib/input/json-values.ts";
-import { repeatedKeysWarning } from "../../lib/input/repeated-keys.ts";
 import { uncompressed } from "../../lib/input/uncompressed.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";

@@ -1,7 +1,7 @@
 /** Compares the source of an import with the cluster, by linearizable reads. It writes nothing. */
 
-import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts";
-import { consulLocksOf } from "../../epoxy-client/src/bulk/move-pages.ts";
+import { createImportReader } from "../../admin/bulk/import-reads.ts";
+import { consulLocksOf } from "../../admin/bulk/move-pages.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { areSame, lengthOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import type { KeyResponse, TxnJson } from "../../epoxy-client/src/core/types.ts";

@@ -1,7 +1,7 @@
 /** Prints what an import has done, or in a dry run would do. */
 
+import type { ImportCounts, NamedKeys } from "../../admin/formats/import-writes.ts";
 import { fromWire, toWire } from "../../epoxy-client/src/core/bytes.ts";
-import type { ImportCounts, NamedKeys } from "../../lib/input/import-writes.ts";
 import { quantity } from "../../lib/input/quantity.ts";
 import { createJsonList } from "../json-list.ts";
 import { drained, json, line, note, showKey } from "../output.ts";

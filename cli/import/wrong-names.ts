@@ -1,5 +1,5 @@
 /** Finds the keys that an import would write under another name than its user has in mind. */
-import type { SplitNameSearch } from "../../epoxy-client/src/bulk/split-name.ts";
+import type { SplitNameSearch } from "../../admin/bulk/split-name.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";

@@ -1,6 +1,6 @@
 /** Numbers and times as the console shows them. */
 
-import { formatBytes, formatCount, plural } from "../../lib/health/format.ts";
+import { formatBytes, formatCount, plural } from "../../admin/health/format.ts";
 
 export { formatBytes, formatCount, plural };
 

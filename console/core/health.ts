@@ -3,7 +3,7 @@
  * polls.
  */
 import { useMemo } from "preact/hooks";
-import { type Assessment, assess } from "../../lib/health/assess.ts";
+import { type Assessment, assess } from "../../admin/health/assess.ts";
 import { type ClusterState, useCluster } from "./cluster.ts";
 
 /**

@@ -2,9 +2,9 @@
  * The banners above every screen. They appear only when something is wrong, or cannot be done here.
  */
 import type { JSX } from "preact";
+import type { Assessment } from "../../admin/health/assess.ts";
+import { describeChange } from "../../admin/health/describe-change.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import type { Assessment } from "../../lib/health/assess.ts";
-import { describeChange } from "../../lib/health/describe-change.ts";
 import { useCluster } from "../core/cluster.ts";
 import { useHealth } from "../core/health.ts";
 import { hrefOf } from "../core/router.ts";

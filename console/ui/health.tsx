@@ -1,7 +1,7 @@
 /** How the console words and colours the health of the cluster. */
 import type { JSX } from "preact";
-import type { Assessment } from "../../lib/health/assess.ts";
-import type { Condition } from "../../lib/health/condition.ts";
+import type { Assessment } from "../../admin/health/assess.ts";
+import type { Condition } from "../../admin/health/condition.ts";
 import { sentenceOf, type Tone } from "./notice.tsx";
 
 export type Verdict = { readonly tone: Tone; readonly label: string };

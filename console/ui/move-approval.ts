@@ -1,5 +1,5 @@
 /** What the preview of a move has shown. The move does no more than that. */
-import { isSkipped, type Move, type Step } from "../../epoxy-client/src/bulk/move-plan.ts";
+import { isSkipped, type Move, type Step } from "../../admin/bulk/move-plan.ts";
 import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
 import { binaryOf } from "../core/bytes.ts";
 import { Locks } from "./lock-warning.tsx";

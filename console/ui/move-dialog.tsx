@@ -11,16 +11,16 @@ import {
   type MoveReport,
   previewMove,
   skippedCount,
-} from "../../epoxy-client/src/bulk/move.ts";
-import type { Mover } from "../../epoxy-client/src/bulk/move-pages.ts";
-import { type Move, type SkipReason, skipReasons } from "../../epoxy-client/src/bulk/move-plan.ts";
+} from "../../admin/bulk/move.ts";
+import type { Mover } from "../../admin/bulk/move-pages.ts";
+import { type Move, type SkipReason, skipReasons } from "../../admin/bulk/move-plan.ts";
 import {
   type KeyWarning,
   keyWarnings,
   leavesContents,
   slashWarning,
-} from "../../epoxy-client/src/bulk/move-warnings.ts";
-import { refuseSplitName } from "../../epoxy-client/src/bulk/split-name.ts";
+} from "../../admin/bulk/move-warnings.ts";
+import { refuseSplitName } from "../../admin/bulk/split-name.ts";
 import type { WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
 import { formatCount, formatKeysDone, plural } from "../core/format.ts";

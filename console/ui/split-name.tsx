@@ -1,7 +1,7 @@
 /** The dialogs' refusal of a prefix that ends within a folder's name, and the box that lifts it. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { SplitsName } from "../../epoxy-client/src/bulk/split-name.ts";
+import { SplitsName } from "../../admin/bulk/split-name.ts";
 import { labelOf } from "../core/bytes.ts";
 import { ErrorNotice, Notice } from "./notice.tsx";
 

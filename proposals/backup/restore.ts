@@ -6,9 +6,15 @@ import { VERSIONS_OF_A_RESTORE } from "../../protocol/members.ts";
 import { restoredVersion } from "../../protocol/tokens.ts";
 import type { LeaseState } from "../../protocol/types.ts";
 import { MEMBERS_KEY } from "../core/context.ts";
+import {
+  addHash,
+  DIGEST_MODULUS,
+  type DigestSum,
+  digestOfSum,
+  hashOfLease,
+  hashOfState,
+} from "../core/digest.ts";
 import type { Store, Transaction } from "../ports.ts";
-import { DIGEST_MODULUS } from "../store/backend.ts";
-import { addHash, type DigestSum, digestOfSum, hashOfLease, hashOfState } from "../store/digest.ts";
 import type { BackupEntry } from "./take.ts";
 
 /**

@@ -1,4 +1,4 @@
-/** Which proposals a full store still accepts (proposals/store/README.md, "A full store"). */
+/** Which proposals a full store still accepts (store/README.md, "A full store"). */
 
 import { unreachable } from "../../protocol/assert.ts";
 import { BARRIER_RENEWALS } from "../../protocol/leases.ts";

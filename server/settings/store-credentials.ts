@@ -3,8 +3,8 @@
  * process runs.
  */
 import { isDeepStrictEqual } from "node:util";
-import { isPostgresUrl, parsePostgresUrl } from "../../proposals/store/postgres/url.ts";
-import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
+import { isPostgresUrl, parsePostgresUrl } from "../../store/postgres/url.ts";
+import { parseRedisUrl } from "../../store/redis/url.ts";
 
 export function hasPassword(url: string): boolean {
   return Boolean((isPostgresUrl(url) ? parsePostgresUrl(url).server : parseRedisUrl(url)).password);

@@ -8,8 +8,8 @@ import {
   isPostgresUrl,
   parsePostgresUrl,
   tlsWarning,
-} from "../../proposals/store/postgres/url.ts";
-import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
+} from "../../store/postgres/url.ts";
+import { parseRedisUrl } from "../../store/redis/url.ts";
 import { printableUrl } from "../telemetry/log.ts";
 import type { SecretVariables } from "./secret-variables.ts";
 import {

@@ -1,7 +1,7 @@
 /** What fills the store, in estimated bytes. */
 
 import type { Clock, Logger } from "../../proposals/ports.ts";
-import type { DatabaseStore, SampledContents } from "../../proposals/store/database.ts";
+import type { DatabaseStore, SampledContents } from "../../store/database.ts";
 import type { StoreContents } from "../telemetry/outlook.ts";
 
 /**

@@ -2,7 +2,7 @@
  * Scans the store after Redis may have evicted records, since correcting its policy does not bring
  * them back (INTEGRITY step 3).
  */
-import type { Evictions } from "../../proposals/store/database.ts";
+import type { Evictions } from "../../store/database.ts";
 
 const SCANNING =
   "Redis may have evicted records while its maxmemory-policy allowed that: this replica votes again once it has scanned its store for them.";

@@ -2,14 +2,11 @@
  * Opens or inspects the database that a URL names. The PostgreSQL driver is loaded only for a
  * PostgreSQL URL.
  */
-import type {
-  DatabaseStore,
-  DatabaseStoreOptions,
-  Inspector,
-} from "../../proposals/store/database.ts";
-import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { DatabaseStore, DatabaseStoreOptions, Inspector } from "../../store/database.ts";
+import { inspectRedis } from "../../store/redis/inspect.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { assertPackageUnchanged } from "../build-name.ts";
 import { databaseOf, printableStoreUrl } from "../settings/store.ts";
 
@@ -19,7 +16,7 @@ export async function openStore(options: DatabaseStoreOptions): Promise<Database
   const open =
     database === "Redis"
       ? openRedisStore
-      : (await import("../../proposals/store/postgres/store.ts")).openPostgresStore;
+      : (await import("../../store/postgres/store.ts")).openPostgresStore;
   assertPackageUnchanged();
   try {
     return await open(options);
@@ -39,6 +36,6 @@ export async function inspectStore(url: string, timeoutMs?: number): Promise<Ins
   const inspect =
     databaseOf(url) === "Redis"
       ? inspectRedis
-      : (await import("../../proposals/store/postgres/inspect.ts")).inspectPostgres;
+      : (await import("../../store/postgres/inspect.ts")).inspectPostgres;
   return inspect(url, timeoutMs);
 }

@@ -5,7 +5,7 @@
  */
 
 import type { Advisory, DatabaseName } from "../../proposals/ports.ts";
-import type { DatabaseStore } from "../../proposals/store/database.ts";
+import type { DatabaseStore } from "../../store/database.ts";
 import { systemClock } from "../clock.ts";
 import { logAndReturn } from "../telemetry/dropped-errors.ts";
 import type { createLogger } from "../telemetry/log.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { Registry } from "prom-client";
-import type { SampledContents } from "../../proposals/store/database.ts";
+import type { SampledContents } from "../../store/database.ts";
 import { addGauges, type Sample } from "./gauge.ts";
 import type { Replication } from "./replication.ts";
 

@@ -5,10 +5,10 @@
 
 import type { Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
-import type { StoreUsage } from "../../proposals/store/database.ts";
 import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { thresholds } from "../../protocol/quorum.ts";
+import type { StoreUsage } from "../../store/database.ts";
 import { addGauges, type Sample } from "./gauge.ts";
 
 /** A config file may have thousands of tokens, and each would be a time series. */

@@ -3,10 +3,10 @@
  * replicas have the same state.
  */
 
-import { openMemberId } from "../../proposals/store/keys.ts";
 import { frontierSlot, sameFrontier } from "../../protocol/frontier.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId, ReplicaId } from "../../protocol/types.ts";
+import { openMemberId } from "../../store/keys.ts";
 import { short } from "../trace.ts";
 import type { Ledger, Mirror } from "./ledger.ts";
 

@@ -1,6 +1,7 @@
 /** Checks what lease holders believe against what replicas execute: L1 to L4 of spec/LEASES.md. */
-import { parseAttachmentName, parseStateName } from "../../proposals/store/keys.ts";
+
 import type { Change, Key, LeaseId } from "../../protocol/types.ts";
+import { parseAttachmentName, parseStateName } from "../../store/keys.ts";
 import { violate, type World } from "../world.ts";
 import type { Mirror } from "./ledger.ts";
 import type { Holder, Trust } from "./trust.ts";

@@ -1,7 +1,5 @@
 /** Observes every storage write and peer reply, and checks spec/INVARIANTS.md at each step. */
 
-import { REPLACED } from "../../proposals/store/attempt.ts";
-import type { BatchTransaction } from "../../proposals/store/backend.ts";
 import { compareBallots } from "../../protocol/ballot.ts";
 import { isVoter } from "../../protocol/chain.ts";
 import { footprints } from "../../protocol/conflict.ts";
@@ -31,6 +29,8 @@ import type {
   Records,
   ReplicaState,
 } from "../../protocol/types.ts";
+import { REPLACED } from "../../store/attempt.ts";
+import type { BatchTransaction } from "../../store/backend.ts";
 import { type Process, type SimDatacenter, STALL_MS_MAX, stalledUntilMs } from "../datacenter.ts";
 import { short } from "../trace.ts";
 import type { World } from "../world.ts";

@@ -3,7 +3,6 @@
  * invariants checked at each write.
  */
 import { type PeerResponse, type Peers, PeerUnreachable } from "../../proposals/ports.ts";
-import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { PeerRequest, RequestEnvelope } from "../../protocol/messages.ts";
 import type {
@@ -15,6 +14,7 @@ import type {
   ReplicaId,
 } from "../../protocol/types.ts";
 import { encodeReply, encodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
+import { createUnencodedCodec } from "../../store/record-codec.ts";
 import {
   createDatacenter,
   openProcess,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { queryRedis } from "../../proposals/store/redis/probe.ts";
+import { queryRedis } from "../../store/redis/probe.ts";
 import { changeStep, ownView } from "../support/own-view.ts";
 import { startRedis } from "../support/redis.ts";
 import { freeUrl, runCli, type Stub, startStub } from "./api-stub.ts";

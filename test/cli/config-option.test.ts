@@ -1,9 +1,9 @@
 /** `--config` of the commands that work on one datacenter. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { backupLines, FORMAT } from "../../server/backup/write.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 import { configFolder } from "../support/certificates.ts";
 import { startRedis } from "../support/redis.ts";
 import { freeUrl, runCli, startStub } from "./api-stub.ts";

@@ -1,8 +1,8 @@
 /** An import refuses a prefix that also selects a folder's neighbours, and advises what works. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { exportHeader } from "../../admin/formats/export-frames.ts";
 import { readImport } from "../../console/screens/keys/read-import.ts";
-import { exportHeader } from "../../lib/input/export-frames.ts";
 import { DAY_MS, importStage } from "./import-stage.ts";
 
 const linesOf = (...entries: object[]) =>

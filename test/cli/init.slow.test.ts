@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { restoreKeys } from "../../proposals/backup/restore.ts";
-import { openMemoryStore } from "../../proposals/store/memory.ts";
 import { ownCandidate } from "../../server/routes/members/candidate.ts";
+import { openMemoryStore } from "../../store/memory.ts";
 import { fakeDeps } from "../server/fake-replica.ts";
 import { until } from "../support/steady-cluster.ts";
 import { bytes, codeOf, set } from "../support/virtual-cluster.ts";

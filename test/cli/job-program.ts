@@ -1,7 +1,7 @@
 /** Runs a job, and forwards SIGTERM to it. Arguments: SOURCE MODE COMMAND… */
 import { ChildProcess } from "node:child_process";
 import { writeSync } from "node:fs";
-import { startJob } from "../../cli/job.ts";
+import { startJob } from "../../cli/job/job.ts";
 
 const [source, mode, ...command] = process.argv.slice(2);
 

@@ -8,9 +8,9 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
-import { startJob } from "../../cli/job.ts";
+import { startJob } from "../../cli/job/job.ts";
+import { listProcesses } from "../../cli/job/process-table.ts";
 import { packageRoot } from "../../cli/package-root.ts";
-import { listProcesses } from "../../cli/process-table.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 
 const hasScript =

@@ -10,8 +10,8 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { listProcesses } from "../../cli/job/process-table.ts";
 import { launcher } from "../../cli/package-root.ts";
-import { listProcesses } from "../../cli/process-table.ts";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import { startFaultyProxy } from "../support/faulty-proxy.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";

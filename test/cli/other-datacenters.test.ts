@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { assess } from "../../lib/health/assess.ts";
+import { assess } from "../../admin/health/assess.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { until } from "../support/steady-cluster.ts";

@@ -19,10 +19,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { backupLines, FORMAT } from "../../server/backup/write.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 import { startRedis } from "../support/redis.ts";
 import { runCli, type Stub, spawnCli, startStub } from "./api-stub.ts";
 

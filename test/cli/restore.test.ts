@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { backupLines, FORMAT } from "../../server/backup/write.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { silentLog } from "../server/fake-replica.ts";
 import { startRedis } from "../support/redis.ts";
 import { bytes } from "../support/virtual-cluster.ts";

@@ -8,11 +8,11 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { describe, test } from "node:test";
 import type { Command } from "commander";
+import { inJson } from "../../admin/formats/json-lines.ts";
 import { escapeControls, quote, showShort, table } from "../../cli/output.ts";
 import { launcher } from "../../cli/package-root.ts";
 import { buildProgram } from "../../cli/program.ts";
 import { createWaitLine } from "../../cli/wait-line.ts";
-import { inJson } from "../../lib/input/json-lines.ts";
 import { quantity } from "../../lib/input/quantity.ts";
 import { runCli, startStub } from "./api-stub.ts";
 

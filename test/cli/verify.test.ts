@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { assess } from "../../lib/health/assess.ts";
+import { assess } from "../../admin/health/assess.ts";
 import { createMetrics } from "../../server/telemetry/metrics.ts";
 import { writeEverywhere } from "../proposals/damage-suite.ts";
 import { serveDatacenter, servedCluster } from "../support/served-cluster.ts";

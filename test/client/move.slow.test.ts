@@ -1,8 +1,8 @@
 /** Copies and moves, on real routes and replicas in virtual time. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { applyMove, previewMove } from "../../epoxy-client/src/bulk/move.ts";
-import type { Move } from "../../epoxy-client/src/bulk/move-plan.ts";
+import { applyMove, previewMove } from "../../admin/bulk/move.ts";
+import type { Move } from "../../admin/bulk/move-plan.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { Secret } from "../../server/access/secret.ts";

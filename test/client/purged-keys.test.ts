@@ -1,9 +1,9 @@
 /** Undelete and observers of keys whose tombstones were purged (spec/KEYS.md, "Purged keys"). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { findDeleted, undeleteKey } from "../../admin/bulk/undelete.ts";
+import { undeleteAll } from "../../admin/bulk/undelete-all.ts";
 import { withInitial } from "../../cli/commands/watch-initial.ts";
-import { findDeleted, undeleteKey } from "../../epoxy-client/src/bulk/undelete.ts";
-import { undeleteAll } from "../../epoxy-client/src/bulk/undelete-all.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { purging } from "./falling-versions.ts";

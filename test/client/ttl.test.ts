@@ -1,7 +1,7 @@
 /** `put` with `ttlMs`, against the real routes and replicas on the virtual clock. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { exportPrefix } from "../../epoxy-client/src/bulk/export.ts";
+import { exportPrefix } from "../../admin/bulk/export.ts";
 import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/client.ts";
 import { Secret } from "../../server/access/secret.ts";
 import type { DepsChange } from "../server/fake-replica.ts";

@@ -1,7 +1,7 @@
 /** Finding and restoring deleted keys through the real routes (spec/KEYS.md, "Deleted values"). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findDeleted, undeletePage } from "../../epoxy-client/src/bulk/undelete.ts";
+import { findDeleted, undeletePage } from "../../admin/bulk/undelete.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { virtualClient } from "../support/clients.ts";

@@ -7,7 +7,7 @@ import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
+import { inspectRedis } from "../../store/redis/inspect.ts";
 import { runCli } from "../cli/api-stub.ts";
 import { startCluster, type TestCluster } from "../support/cluster.ts";
 import { deleteAtExit } from "../support/leftovers.ts";

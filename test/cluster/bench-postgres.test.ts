@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { launcher, packageRoot } from "../../cli/package-root.ts";
-import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
+import { inspectPostgres } from "../../store/postgres/inspect.ts";
 import { freeBase } from "../support/cluster.ts";
 import { startPostgres } from "../support/postgres.ts";
 import { hangTimeoutMs } from "../support/wait.ts";

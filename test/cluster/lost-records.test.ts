@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
+import { inspectRedis } from "../../store/redis/inspect.ts";
 import { runCli } from "../cli/api-stub.ts";
 import { freeBase } from "../support/cluster.ts";
 import { datacenterAt } from "../support/datacenter.ts";

@@ -37,7 +37,7 @@ export const calls = {
     await (await inspectStore(url)).isReady();
   },
   async pingAfterReconnect(host: string, port: number) {
-    const { createRedis } = await import("../../proposals/store/redis/connection.ts");
+    const { createRedis } = await import("../../store/redis/connection.ts");
     const redis = createRedis({ host, port }).on("error", () => {});
     await redis.ping();
     redis.disconnect(true);

@@ -1,7 +1,7 @@
 /** The console's view of health. test/cli covers the summary and the checks themselves. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { assess } from "../../lib/health/assess.ts";
+import { assess } from "../../admin/health/assess.ts";
 import { ownView } from "../support/own-view.ts";
 
 const settled = {

@@ -1,7 +1,7 @@
 /** A finding names the true cause, and its remedy points to the same place. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { assess } from "../../lib/health/assess.ts";
+import { assess } from "../../admin/health/assess.ts";
 import { runCli, startStub } from "../cli/api-stub.ts";
 import { ownView } from "../support/own-view.ts";
 

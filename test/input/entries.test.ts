@@ -8,10 +8,10 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
+import { type DecodeOptions, EntryDecoder } from "../../admin/formats/entries.ts";
+import { jsonValuesOf } from "../../admin/formats/json-values.ts";
 import { numberedKey } from "../../epoxy-client/src/locks/lock-keys.ts";
-import { type DecodeOptions, EntryDecoder } from "../../lib/input/entries.ts";
 import { type EntryBytes, isBase64 } from "../../lib/input/entry-formats.ts";
-import { jsonValuesOf } from "../../lib/input/json-values.ts";
 import { uncompressed } from "../../lib/input/uncompressed.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 
@@ -361,7 +361,7 @@ test("base64 is accepted exactly if it is canonical", () => {
 });
 
 test("the decoder needs nothing from Node", async () => {
-  const entryPoints = [fileURLToPath(new URL("../../lib/input/entries.ts", import.meta.url))];
+  const entryPoints = [fileURLToPath(new URL("../../admin/formats/entries.ts", import.meta.url))];
   const { outputFiles } = await build({
     entryPoints,
     bundle: true,

@@ -1,10 +1,10 @@
 /** The batches of an import, and the keys that its file repeats. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { type ImportCommand, writeEntries } from "../../admin/formats/import-writes.ts";
+import { RepeatedKeys } from "../../admin/formats/repeated-keys.ts";
 import { fromWire, toShortWire } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
-import { type ImportCommand, writeEntries } from "../../lib/input/import-writes.ts";
-import { RepeatedKeys } from "../../lib/input/repeated-keys.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 
 /** Returns the requests to a server that refuses those with more than `acceptedMax` commands. */

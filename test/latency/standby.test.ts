@@ -4,12 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { transactionWrites, writesAnything } from "../../proposals/store/backend.ts";
-import { memoryBackend } from "../../proposals/store/memory.ts";
-import { createChecksumCodec, hasTag } from "../../proposals/store/record-codec.ts";
-import { createStore } from "../../proposals/store/transaction.ts";
 import { advisoriesOf } from "../../server/routes/health.ts";
 import { createRng } from "../../sim/random.ts";
+import { transactionWrites, writesAnything } from "../../store/backend.ts";
+import { memoryBackend } from "../../store/memory.ts";
+import { createChecksumCodec, hasTag } from "../../store/record-codec.ts";
+import { createStore } from "../../store/transaction.ts";
 import { virtualClock as clock } from "../support/virtual-clock.ts";
 import { createMemoryCluster, set } from "../support/virtual-cluster.ts";
 import { quantile } from "./scene.ts";

@@ -44,7 +44,7 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     "77: transactions in progress are retried during a backoff",
-    "proposals/store/transaction.ts",
+    "store/transaction.ts",
     "predatesLimit ? 1",
     "predatesLimit ? 2",
     "proposals/store-cache: a limit on attempts",

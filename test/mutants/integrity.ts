@@ -109,14 +109,14 @@ export const integrity: readonly Mutant[] = [
   ),
   mutant(
     "a batch searches for its absent names unsorted",
-    "proposals/store/redis/pack.ts",
+    "store/redis/pack.ts",
     "all.sort(byMember)",
     "all",
     "proposals/store-lost-runs: format 9:",
   ),
   mutant(
     "a read searches for its absent names unsorted",
-    "proposals/store/redis/store.ts",
+    "store/redis/store.ts",
     "records.toSorted(byMember)",
     "records",
     "proposals/store-lost-runs: format 9:",

@@ -34,7 +34,7 @@ export const lift: readonly Mutant[] = [
   ),
   mutant(
     "a Redis whose ACL lacks a rule counts as safe",
-    "proposals/store/redis/store.ts",
+    "store/redis/store.ts",
     "problems.length > 0 ? problems",
     "problems.length >= 0 ? problems",
     "proposals/redis-permissions: each missing key prefix",

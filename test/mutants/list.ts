@@ -13,7 +13,6 @@ import { learners } from "./learners.ts";
 import { leases } from "./leases.ts";
 import { lift } from "./lift.ts";
 import { lists } from "./lists.ts";
-import { wireVersions } from "./wire-versions.ts";
 import { loadShedding } from "./load-shedding.ts";
 import { locks } from "./locks.ts";
 import { maximumAge } from "./maximum-age.ts";
@@ -28,6 +27,7 @@ import { tombstones } from "./tombstones.ts";
 import { truncation } from "./truncation.ts";
 import { undelete } from "./undelete.ts";
 import { voterCommits } from "./voter-commits.ts";
+import { wireVersions } from "./wire-versions.ts";
 import { writeLimit } from "./write-limit.ts";
 
 export const mutants: readonly Mutant[] = [

@@ -39,7 +39,7 @@ export const lists: readonly Mutant[] = [
   ),
   mutant(
     "a list trusts a speculative record",
-    "proposals/store/transaction.ts",
+    "store/transaction.ts",
     "lastConfirmed(cache.get(kind, id))",
     "cache.get(kind, id)",
     "proposals/list-ordered: yet to confirm",

@@ -1,7 +1,7 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const SCAN = "proposals/sync/expire-changes.ts";
-const COMMITTER = "proposals/store/group-commit.ts";
+const COMMITTER = "store/group-commit.ts";
 
 /** spec/KEYS.md, "The maximum age": each mutant trims too much, or leaves a value readable. */
 export const maximumAge: readonly Mutant[] = [

@@ -140,14 +140,14 @@ export const protocolRules: readonly Mutant[] = [
   ),
   mutant(
     "acknowledged before it is durable",
-    "proposals/store/group-commit.ts",
+    "store/group-commit.ts",
     "if (mayWaitMs === 0 || later === undefined)",
     "resolve(null);\n        if (mayWaitMs === 0 || later === undefined)",
     "T17",
   ),
   mutant(
     "a queued transaction is sent after a reconnect",
-    "proposals/store/group-commit.ts",
+    "store/group-commit.ts",
     "session === current",
     "session !== null",
     "proposals/store-redis-rollback",
@@ -161,7 +161,7 @@ export const protocolRules: readonly Mutant[] = [
   ),
   mutant(
     "later batches overwrite the remembered reply of one in flight",
-    "proposals/store/group-commit.ts",
+    "store/group-commit.ts",
     "windowOf(pipeline) < batchesInFlightMax",
     "pipeline.sent.size < batchesInFlightMax",
     "proposals/group-commit",

@@ -33,6 +33,8 @@ const COPIED = [
   "cli",
   "deploy",
   "activities",
+  "admin",
+  "store",
   "workflows",
   "scripts",
   "test",

@@ -1,13 +1,13 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
-const SEARCH = "epoxy-client/src/bulk/undelete.ts";
+const SEARCH = "admin/bulk/undelete.ts";
 const PURGED = "client/purged-keys";
 
 /** spec/KEYS.md, "Deleted values": each mutant omits a safeguard of undelete. */
 export const undelete: readonly Mutant[] = [
   mutant(
     "an undelete expects only that the key is absent",
-    "epoxy-client/src/bulk/undelete.ts",
+    "admin/bulk/undelete.ts",
     "expectVersion: version,",
     "expectOneOf: [null],",
     "client/undelete: replaces no newer write",
@@ -91,7 +91,7 @@ export const undelete: readonly Mutant[] = [
   ),
   mutant(
     "a resumed spool restores purged keys",
-    "epoxy-client/src/bulk/undelete-all.ts",
+    "admin/bulk/undelete-all.ts",
     "selected, signal, null)",
     "selected, signal, report.beganMs)",
     `${PURGED}: resumed spool`,

@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import type { DatabaseStore } from "../../proposals/store/database.ts";
-import { dialectOf, lockGate, nodeIsInStep } from "../../proposals/store/postgres/dialect.ts";
+import type { DatabaseStore } from "../../store/database.ts";
+import { dialectOf, lockGate, nodeIsInStep } from "../../store/postgres/dialect.ts";
 import { increment, put, putAll } from "../proposals/store-harness.ts";
 import { noCitus, startCitus } from "../support/citus.ts";
 import type { TestPostgres } from "../support/postgres.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { StoreInDoubt, type Transaction } from "../../proposals/ports.ts";
-import type { DatabaseStore, DatabaseStoreOptions } from "../../proposals/store/database.ts";
+import type { DatabaseStore, DatabaseStoreOptions } from "../../store/database.ts";
 import { increment, put, putAll } from "../proposals/store-harness.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { connectTo, withParameters } from "../support/postgres-admin.ts";

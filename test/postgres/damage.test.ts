@@ -1,6 +1,6 @@
 import { after, before, describe } from "node:test";
-import { bytea, DATA, rowOf } from "../../proposals/store/postgres/layout.ts";
-import { TAG_BYTES } from "../../proposals/store/record-codec.ts";
+import { bytea, DATA, rowOf } from "../../store/postgres/layout.ts";
+import { TAG_BYTES } from "../../store/record-codec.ts";
 import { damageSuite } from "../proposals/damage-suite.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { sqlValue } from "../support/postgres-admin.ts";

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { StoreInDoubt, type Transaction } from "../../proposals/ports.ts";
-import type { DatabaseStore } from "../../proposals/store/database.ts";
 import type { Key } from "../../protocol/types.ts";
+import type { DatabaseStore } from "../../store/database.ts";
 import { increment, putAll } from "../proposals/store-harness.ts";
 import { until } from "../support/wait.ts";
 import { isNotReady, retried, type Test } from "./stores.ts";

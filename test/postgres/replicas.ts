@@ -1,7 +1,7 @@
 /** A cluster of three replicas in this process, of which some keep their state in PostgreSQL. */
 import type { Replica } from "../../proposals/api.ts";
-import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { DatabaseStore } from "../../store/database.ts";
 import { runCli } from "../cli/api-stub.ts";
 import { createMemoryCluster } from "../support/steady-cluster.ts";
 import { set } from "../support/virtual-cluster.ts";

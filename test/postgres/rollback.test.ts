@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DatabaseStore } from "../../proposals/store/database.ts";
+import type { DatabaseStore } from "../../store/database.ts";
 import { increment, put, putAll } from "../proposals/store-harness.ts";
 import { testSessions } from "../proposals/store-sessions.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";

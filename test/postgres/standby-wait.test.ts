@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StoreInDoubt } from "../../proposals/ports.ts";
-import { oldReleaseWarnings } from "../../proposals/store/postgres/checks.ts";
+import { oldReleaseWarnings } from "../../store/postgres/checks.ts";
 import { increment } from "../proposals/store-harness.ts";
 import { noCitus, startCitus } from "../support/citus.ts";
 import { noPgBouncer, startPgBouncer } from "../support/pgbouncer.ts";

@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { StoreInDoubt } from "../../proposals/ports.ts";
-import type { DatabaseStore, DatabaseStoreOptions } from "../../proposals/store/database.ts";
-import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
-import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { DatabaseStore, DatabaseStoreOptions } from "../../store/database.ts";
+import { inspectPostgres } from "../../store/postgres/inspect.ts";
+import { openPostgresStore } from "../../store/postgres/store.ts";
 import { increment } from "../proposals/store-harness.ts";
 import { noLog as log } from "../support/log.ts";
 import { withParameters } from "../support/postgres-admin.ts";

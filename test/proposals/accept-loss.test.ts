@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { describe, test } from "node:test";
-import { createMemoryDisk } from "../../proposals/store/memory.ts";
+import { createMemoryDisk } from "../../store/memory.ts";
 import { consulCluster } from "../consul/virtual-gateways.ts";
 import { virtualClient } from "../support/clients.ts";
 import { restoreInto } from "../support/restore.ts";

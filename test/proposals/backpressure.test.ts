@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { applyWrites } from "../../proposals/core/context.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { createBackpressure } from "../../proposals/write/backpressure.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { putInstance } from "../../protocol/instance.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, set } from "../support/virtual-cluster.ts";

@@ -1,8 +1,8 @@
 /** A reader of a large change leaves a turn of the event loop to the votes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { LARGE_CHANGE_BYTES } from "../../proposals/store/backend.ts";
-import { createChangeStream } from "../../proposals/store/change-stream.ts";
+import { LARGE_CHANGE_BYTES } from "../../store/backend.ts";
+import { createChangeStream } from "../../store/change-stream.ts";
 
 const READS = {
   forward: (stream) => stream.changes("", 1),

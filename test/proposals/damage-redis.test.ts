@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Redis } from "ioredis";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { noLog } from "../support/log.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { createMemoryCluster, until } from "../support/steady-cluster.ts";

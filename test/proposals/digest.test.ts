@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { digestOfSum } from "../../proposals/store/digest.ts";
+import { digestOfSum } from "../../proposals/core/digest.ts";
 import { fc } from "../support/fast-check.ts";
 
 test("the parts of a sum are combined modulo 2^128, with carries and borrows", () => {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { createDurabilityCheck } from "../../proposals/store/redis/durability.ts";
-import { createMaxmemoryCheck } from "../../proposals/store/redis/maxmemory.ts";
-import { queryRedis } from "../../proposals/store/redis/probe.ts";
+import { createDurabilityCheck } from "../../store/redis/durability.ts";
+import { createMaxmemoryCheck } from "../../store/redis/maxmemory.ts";
+import { queryRedis } from "../../store/redis/probe.ts";
 import { startRedis } from "../support/redis.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { queryRedis } from "../../proposals/store/redis/probe.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import { queryRedis } from "../../store/redis/probe.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { silentLog } from "../server/fake-replica.ts";
 import { startRedis } from "../support/redis.ts";
 import { createMemoryCluster, until } from "../support/steady-cluster.ts";

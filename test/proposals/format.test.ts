@@ -1,10 +1,10 @@
 /** A cluster moves to a newer format: RECONFIGURE steps 18 to 21. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { openMemoryStore } from "../../proposals/store/memory.ts";
 import { voterStateOf } from "../../protocol/epoch-fence.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { defaultFormats } from "../../protocol/format.ts";
+import { openMemoryStore } from "../../store/memory.ts";
 import { formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 const check = async () => {};

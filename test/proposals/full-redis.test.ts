@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
-import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
 import { openStore } from "../../server/store/open.ts";
+import { inspectRedis } from "../../store/redis/inspect.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { createMemoryCluster, until } from "../support/steady-cluster.ts";
 import { bytes, codeOf, set } from "../support/virtual-cluster.ts";

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { BATCHES_REMEMBERED } from "../../proposals/store/backend.ts";
-import { createMemoryDisk, memoryBackend } from "../../proposals/store/memory.ts";
-import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
-import { createStore } from "../../proposals/store/transaction.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
+import { BATCHES_REMEMBERED } from "../../store/backend.ts";
+import { createMemoryDisk, memoryBackend } from "../../store/memory.ts";
+import { createUnencodedCodec } from "../../store/record-codec.ts";
+import { createStore } from "../../store/transaction.ts";
 import { put } from "./store-harness.ts";
 
 /** Starts one write in each turn. The first replies to the chosen batches are lost. */

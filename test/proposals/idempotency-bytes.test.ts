@@ -5,9 +5,9 @@ import { test } from "node:test";
 import { Redis } from "ioredis";
 import { systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
 import { createRequestKeys } from "../../epoxy-client/src/transport/request-keys.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import type { ReplicaId, Slot } from "../../protocol/types.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { silentLog } from "../server/fake-replica.ts";
 import { startRedis } from "../support/redis.ts";
 

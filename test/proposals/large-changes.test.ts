@@ -7,12 +7,12 @@ import { type TestContext, test } from "node:test";
 import { deletionsOf, withDeleted } from "../../proposals/execution/deleted.ts";
 import { withPrevious } from "../../proposals/execution/previous.ts";
 import type { Store, Transaction } from "../../proposals/ports.ts";
-import { recordName } from "../../proposals/store/keys.ts";
-import { createChecksumCodec } from "../../proposals/store/record-codec.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Change, Command, Key, LeaseId, View } from "../../protocol/types.ts";
 import { changeWeight } from "../../protocol/wire/weight.ts";
 import { createLimits } from "../../sim/limits.ts";
+import { recordName } from "../../store/keys.ts";
+import { createChecksumCodec } from "../../store/record-codec.ts";
 import { formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 import { id, put } from "./store-harness.ts";
 

@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Store } from "../../proposals/ports.ts";
-import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Command, Key, Members, ReplicaId, TransferRecord } from "../../protocol/types.ts";
 import { encodeReply, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
+import { createMemoryDisk } from "../../store/memory.ts";
 import { overrideLimits } from "../support/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import {

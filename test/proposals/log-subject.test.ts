@@ -67,7 +67,7 @@ describe("a log line", () => {
 });
 
 test("gets its instance, epoch and peer only through about(), in all source files", () => {
-  const found = ["proposals", "server", "activities"].flatMap((folder) =>
+  const found = ["proposals", "store", "server", "activities"].flatMap((folder) =>
     readdirSync(new URL(folder, root), { recursive: true })
       .map((file) => `${folder}/${file}`)
       .filter((file) => file.endsWith(".ts"))

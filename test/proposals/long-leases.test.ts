@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Replica } from "../../proposals/api.ts";
 import type { Store } from "../../proposals/ports.ts";
-import { recordName } from "../../proposals/store/keys.ts";
 import type { Key, LeaseId, ReplicaId } from "../../protocol/types.ts";
+import { recordName } from "../../store/keys.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { bytes, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 

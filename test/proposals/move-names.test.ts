@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { notYetVerified } from "../../proposals/core/voting-guard.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { moveNames } from "../../proposals/sync/move-names.ts";
 import { withFormat } from "../../protocol/format.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
 import { link } from "../support/wire-examples.ts";
 

@@ -5,11 +5,11 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { Key, Members, ReplicaId, Slot } from "../../protocol/types.ts";
 import { backlogLimits } from "../../sim/limits.ts";
+import { createMemoryDisk } from "../../store/memory.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
 import { copyMemoryDisk } from "../support/storage-copy.ts";
 import { virtualClock } from "../support/virtual-clock.ts";

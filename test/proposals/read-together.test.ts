@@ -1,7 +1,7 @@
 /** Reads of one moment are one command to the store. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readTogether } from "../../proposals/store/read-together.ts";
+import { readTogether } from "../../store/read-together.ts";
 
 const bytesOf = (name: string) => (name.startsWith("no") ? null : Buffer.from(name));
 

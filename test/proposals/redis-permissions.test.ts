@@ -6,12 +6,12 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
-import { KEY_PREFIXES, recordName } from "../../proposals/store/keys.ts";
-import { aclFile } from "../../proposals/store/redis/permissions.ts";
-import { queryRedis } from "../../proposals/store/redis/probe.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { RecordKind, Write } from "../../protocol/types.ts";
+import { KEY_PREFIXES, recordName } from "../../store/keys.ts";
+import { aclFile } from "../../store/redis/permissions.ts";
+import { queryRedis } from "../../store/redis/probe.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { textOf } from "../support/doc-blocks.ts";
 import { noLog as log } from "../support/log.ts";
 import { startShippedRedis } from "../support/redis.ts";
@@ -37,7 +37,7 @@ test("deploy/redis/users.acl is the ACL that the code derives from its key prefi
 });
 
 test("the shipped user may run every command that the Lua scripts name", () => {
-  const folder = new URL("../../proposals/store/redis/", import.meta.url);
+  const folder = new URL("../../store/redis/", import.meta.url);
   const scripts = readdirSync(folder).flatMap((name) =>
     name.endsWith(".lua") ? [readFileSync(new URL(name, folder), "utf8")] : [],
   );

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
+import { parseRedisUrl } from "../../store/redis/url.ts";
 
 const local = { host: "127.0.0.1", port: 6379, username: "", password: "", db: 0, family: 0 };
 

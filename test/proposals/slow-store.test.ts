@@ -1,10 +1,10 @@
 /** A voter whose store cannot keep up with the writes of the others (LATENCY 79). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { memoryBackend } from "../../proposals/store/memory.ts";
-import { createChecksumCodec } from "../../proposals/store/record-codec.ts";
-import { createStore } from "../../proposals/store/transaction.ts";
 import { advisoriesOf } from "../../server/routes/health.ts";
+import { memoryBackend } from "../../store/memory.ts";
+import { createChecksumCodec } from "../../store/record-codec.ts";
+import { createStore } from "../../store/transaction.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, createMemoryCluster, set } from "../support/virtual-cluster.ts";

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "node:zlib";
 import { fingerprintOf } from "../../proposals/idempotency/fingerprint.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
-import { createChecksumCodec } from "../../proposals/store/record-codec.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
+import { createChecksumCodec } from "../../store/record-codec.ts";
 import { put, putAll } from "./store-harness.ts";
 
 const codec = createChecksumCodec({ limits: defaultLimits, formats: defaultFormats });

@@ -1,16 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Transaction } from "../../proposals/ports.ts";
-import { type CacheEntry, createCache, GUESSED_ABSENT } from "../../proposals/store/cache.ts";
-import { afterPrefix, openMember, openMemberId } from "../../proposals/store/keys.ts";
-import {
-  createMemoryDisk,
-  type MemoryStore,
-  openMemoryStore,
-} from "../../proposals/store/memory.ts";
 import { NO_DEPS } from "../../protocol/deps.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, InstanceRecord, Key, Write } from "../../protocol/types.ts";
+import { type CacheEntry, createCache, GUESSED_ABSENT } from "../../store/cache.ts";
+import { afterPrefix, openMember, openMemberId } from "../../store/keys.ts";
+import { createMemoryDisk, type MemoryStore, openMemoryStore } from "../../store/memory.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { increment, instance, put, putAll } from "./store-harness.ts";
 

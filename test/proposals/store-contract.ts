@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { Transaction } from "../../proposals/ports.ts";
 import { CorruptRecord } from "../../proposals/ports.ts";
-import type { TransactionalStore } from "../../proposals/store/transaction.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Key } from "../../protocol/types.ts";
+import type { TransactionalStore } from "../../store/transaction.ts";
 import { derivedTests, scanTests } from "./store-contract-derived.ts";
 import { type CheckFn, type Harness, increment, put, putAll, text } from "./store-harness.ts";
 

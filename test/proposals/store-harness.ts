@@ -1,10 +1,10 @@
 /** The fixtures of the Store tests: storage with processes on it, and records to put there. */
 import type { Transaction } from "../../proposals/ports.ts";
-import type { MemoryDisk } from "../../proposals/store/memory.ts";
-import type { TransactionalStore } from "../../proposals/store/transaction.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { instanceId, instanceName, replicaId, slot } from "../../protocol/ids.ts";
 import type { Epoch, InstanceRecord, Key, Progress, Write } from "../../protocol/types.ts";
+import type { MemoryDisk } from "../../store/memory.ts";
+import type { TransactionalStore } from "../../store/transaction.ts";
 import { until } from "../support/wait.ts";
 
 /** One replica's storage, and processes on it. */

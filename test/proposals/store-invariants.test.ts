@@ -2,8 +2,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { applyStep } from "../../proposals/core/context.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
-import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import {
   fastCommit,
   selfAccept,
@@ -16,6 +14,8 @@ import { NO_DEPS } from "../../protocol/deps.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import { blankInstance, getInstance, putInstance } from "../../protocol/instance.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
+import { createUnencodedCodec } from "../../store/record-codec.ts";
 import { fc } from "../support/fast-check.ts";
 import { putAll } from "./store-harness.ts";
 

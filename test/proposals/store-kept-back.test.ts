@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Transaction } from "../../proposals/ports.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import type { Epoch, Slot } from "../../protocol/types.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 
 test("a deferred transaction is sent first in the next batch, or alone after mayWaitMs", async () => {
   const timers: (() => void)[] = [];

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { createLimits } from "../../sim/limits.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { noLog as log } from "../support/log.ts";
 import { startRedis } from "../support/redis.ts";
 import { startTcpRelay } from "../support/tcp-relay.ts";

@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RecordRef } from "../../proposals/ports.ts";
-import type { Backend } from "../../proposals/store/backend.ts";
-import { createCache } from "../../proposals/store/cache.ts";
-import { createLoader } from "../../proposals/store/load.ts";
-import type { RecordCodec } from "../../proposals/store/record-codec.ts";
+import type { Backend } from "../../store/backend.ts";
+import { createCache } from "../../store/cache.ts";
+import { createLoader } from "../../store/load.ts";
+import type { RecordCodec } from "../../store/record-codec.ts";
 
 test("loads many records in sequential commands of bounded size", async () => {
   const requests: number[] = [];

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { StoreInDoubt } from "../../proposals/ports.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import { createRng } from "../../sim/random.ts";
 import {
   createMemoryDisk,
   type MemoryDisk,
   type OperationOutcome,
   openMemoryStore,
-} from "../../proposals/store/memory.ts";
-import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
-import { EpoxyError } from "../../protocol/errors.ts";
-import { createRng } from "../../sim/random.ts";
+} from "../../store/memory.ts";
+import { createUnencodedCodec } from "../../store/record-codec.ts";
 import { seed } from "../support/seed.ts";
 import { copyMemoryDisk } from "../support/storage-copy.ts";
 import { virtualClock } from "../support/virtual-clock.ts";

@@ -1,7 +1,7 @@
-/** Records that are predicted to be absent without a read: proposals/store/miss-predictor.ts. */
+/** Records that are predicted to be absent without a read: store/miss-predictor.ts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createMissPredictor } from "../../proposals/store/miss-predictor.ts";
+import { createMissPredictor } from "../../store/miss-predictor.ts";
 
 test("predicts a miss after 32 consecutive misses of a kind, until the next hit", () => {
   const absences = createMissPredictor();

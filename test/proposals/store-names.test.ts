@@ -6,11 +6,11 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
-import type { DatabaseStore } from "../../proposals/store/database.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { createRng, type Rng } from "../../sim/random.ts";
+import type { DatabaseStore } from "../../store/database.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { noLog as log } from "../support/log.ts";
 import { startRedis, type TestRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";

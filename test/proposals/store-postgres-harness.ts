@@ -3,10 +3,10 @@
  * the end.
  */
 import { randomBytes } from "node:crypto";
-import type { DatabaseStore, DatabaseStoreOptions } from "../../proposals/store/database.ts";
-import { inspectPostgres, type PostgresInspector } from "../../proposals/store/postgres/inspect.ts";
-import { bytea, rowOf } from "../../proposals/store/postgres/layout.ts";
-import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
+import type { DatabaseStore, DatabaseStoreOptions } from "../../store/database.ts";
+import { inspectPostgres, type PostgresInspector } from "../../store/postgres/inspect.ts";
+import { bytea, rowOf } from "../../store/postgres/layout.ts";
+import { openPostgresStore } from "../../store/postgres/store.ts";
 import { withParameters } from "../support/postgres-admin.ts";
 import { hangTimeoutMs } from "../support/wait.ts";
 import type { Harness } from "./store-harness.ts";

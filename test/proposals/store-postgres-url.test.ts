@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parsePostgresUrl } from "../../proposals/store/postgres/url.ts";
+import { parsePostgresUrl } from "../../store/postgres/url.ts";
 
 test("a URL gives the server, the schema and the failover setting", () => {
   assert.deepEqual(

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { noLog as log } from "../support/log.ts";
 import { startRedis } from "../support/redis.ts";
 import { until } from "../support/wait.ts";

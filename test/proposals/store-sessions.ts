@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import type { DatabaseStore, DatabaseStoreOptions } from "../../proposals/store/database.ts";
+import type { DatabaseStore, DatabaseStoreOptions } from "../../store/database.ts";
 import { until } from "../support/wait.ts";
 import { increment } from "./store-harness.ts";
 

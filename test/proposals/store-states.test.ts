@@ -1,10 +1,10 @@
-/** The state machines of proposals/store/README.md, "States". */
+/** The state machines of store/README.md, "States". */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { advance } from "../../proposals/store/group-commit.ts";
-import { createLifecycle } from "../../proposals/store/lifecycle.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
-import { createConnection } from "../../proposals/store/redis/connection-state.ts";
+import { advance } from "../../store/group-commit.ts";
+import { createLifecycle } from "../../store/lifecycle.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
+import { createConnection } from "../../store/redis/connection-state.ts";
 import { noLog as log } from "../support/log.ts";
 import { increment } from "./store-harness.ts";
 

@@ -8,7 +8,6 @@ import { loadMembers } from "../../proposals/membership/members.ts";
 import { createParts, type Parts } from "../../proposals/parts.ts";
 import type { Peers, Ports } from "../../proposals/ports.ts";
 import { assignIncarnation } from "../../proposals/recovery/storage-check.ts";
-import { type OperationOutcome, openMemoryStore } from "../../proposals/store/memory.ts";
 import { sleepBy } from "../../proposals/timers.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Limits } from "../../protocol/limits.ts";
@@ -16,6 +15,7 @@ import type { ReplicaId } from "../../protocol/types.ts";
 import type { SimDatacenter } from "../../sim/datacenter.ts";
 import { short } from "../../sim/trace.ts";
 import { violate, type World } from "../../sim/world.ts";
+import { type OperationOutcome, openMemoryStore } from "../../store/memory.ts";
 
 export type Node = {
   readonly name: string;

@@ -7,8 +7,6 @@ import { MEMBERS_KEY } from "../../proposals/core/context.ts";
 import { sha256 } from "../../proposals/core/hash.ts";
 import { firstClosedHour } from "../../proposals/idempotency/closed-hours.ts";
 import { syncStep } from "../../proposals/loops.ts";
-import { openMemoryStore } from "../../proposals/store/memory.ts";
-import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import { linkText } from "../../protocol/chain.ts";
 import { ownerOf } from "../../protocol/ids.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
@@ -27,6 +25,8 @@ import type {
 import { createDatacenter, type SimDatacenter } from "../../sim/datacenter.ts";
 import { createObserver, type Observer } from "../../sim/invariants/observer.ts";
 import { createWorld, type World } from "../../sim/world.ts";
+import { openMemoryStore } from "../../store/memory.ts";
+import { createUnencodedCodec } from "../../store/record-codec.ts";
 import { createNames, type Names } from "./names.ts";
 import { createNetwork, type MessageEvent, type Network } from "./network.ts";
 import { type Node, openNode, WALL_START_MS } from "./node.ts";

@@ -5,13 +5,13 @@
 
 import { closeOldBuckets } from "../../proposals/idempotency/buckets.ts";
 import { startLoops } from "../../proposals/loops.ts";
-import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { Key } from "../../protocol/types.ts";
 import { whyNotConverged } from "../../sim/invariants/convergence.ts";
 import type { Mirror } from "../../sim/invariants/ledger.ts";
 import { violate } from "../../sim/world.ts";
+import { createMemoryDisk } from "../../store/memory.ts";
 import { copyMemoryDisk } from "../support/storage-copy.ts";
 import { parseCommands } from "./commands.ts";
 import { finish } from "./finish.ts";

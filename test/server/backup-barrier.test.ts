@@ -1,7 +1,7 @@
 /** The read barrier of backups and exports, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { exportPrefix } from "../../epoxy-client/src/bulk/export.ts";
+import { exportPrefix } from "../../admin/bulk/export.ts";
 import { virtualClient } from "../support/clients.ts";
 import { set } from "../support/virtual-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";

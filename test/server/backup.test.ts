@@ -9,11 +9,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { after, describe, test } from "node:test";
-import { DIGEST_MODULUS } from "../../proposals/store/backend.ts";
-import { addHash, type DigestSum, digestOfSum, hashOfState } from "../../proposals/store/digest.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
-import { queryRedis } from "../../proposals/store/redis/probe.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import {
+  addHash,
+  DIGEST_MODULUS,
+  type DigestSum,
+  digestOfSum,
+  hashOfState,
+} from "../../proposals/core/digest.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import { encodeMembers, restoresOf } from "../../protocol/members.ts";
@@ -21,6 +23,9 @@ import type { Change, Key, KeyState, LeaseId, ReplicaId, Slot } from "../../prot
 import { checkBackup, readBackupEntries } from "../../server/backup/read.ts";
 import { restore } from "../../server/backup/restore.ts";
 import { backupLines, FORMAT, type Head } from "../../server/backup/write.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
+import { queryRedis } from "../../store/redis/probe.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { altered, faulty, isKey, transferSnapshot, withLearner } from "../proposals/learner.ts";
 import { noMembers } from "../protocol/arbitrary.ts";
 import { startRedis } from "../support/redis.ts";

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { restoreKeys } from "../../proposals/backup/restore.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { peerPortOf, startWithBootstrap } from "../support/bootstrapping.ts";
 import { freePort } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";

@@ -1,7 +1,7 @@
 /** A change has the time at which it was proposed (spec/KEYS.md, "Deleted values"). */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { findDeleted } from "../../epoxy-client/src/bulk/undelete.ts";
+import { findDeleted } from "../../admin/bulk/undelete.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { set } from "../support/virtual-cluster.ts";

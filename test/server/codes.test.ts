@@ -73,15 +73,15 @@ test("no module matches a message of Epoxy", () => {
   );
   const allowed = [
     // The messages of Redis, PostgreSQL, Commander and Consul's API.
-    /^proposals\/store\/(redis|postgres)\/|^cli\/run\.ts$|^consul\/http\/kv-routes\.ts$/,
+    /^store\/(redis|postgres)\/|^cli\/run\.ts$|^consul\/http\/kv-routes\.ts$/,
     // Version 1 of the peer protocol has no code for some refusals.
     /^protocol\/wire\/v1-/,
     // These only lay out a message for display.
     /^console\/screens\/keys\/read-import\.ts$/,
-    /^(console\/ui\/notice\.tsx|lib\/health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
+    /^(console\/ui\/notice\.tsx|admin\/health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
   ];
   const found =
-    "activities cli console consul epoxy-client/src examples lib proposals protocol server workflows"
+    "activities admin cli console consul epoxy-client/src examples lib proposals protocol server store workflows"
       .split(" ")
       .flatMap((folder) =>
         readdirSync(new URL(folder, root), { recursive: true }).map((name) => `${folder}/${name}`),

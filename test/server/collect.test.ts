@@ -1,13 +1,13 @@
 /** The pages and the cached summaries behind the gateway's lists: CONSUL 6a and 7a. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import { prefixEnd } from "../../server/collect/ranges.ts";
 import { addSummaries, EMPTY_SUMMARY, summaryOfKey } from "../../server/collect/summary.ts";
 import { createSummaryCache } from "../../server/collect/summary-cache.ts";
 import { createLimits } from "../../sim/limits.ts";
 import { createRng } from "../../sim/random.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 import { seed } from "../support/seed.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";

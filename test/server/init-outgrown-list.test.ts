@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { restoreKeys } from "../../proposals/backup/restore.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { ownCandidate } from "../../server/routes/members/candidate.ts";
 import { initCluster } from "../../server/routes/members/init.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { bytes, formed, set, until } from "../support/virtual-cluster.ts";
 import { fakeDeps } from "./fake-replica.ts";

@@ -4,12 +4,12 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { redisPasswords } from "../../cli/dev/redis-files.ts";
-import { SETS } from "../../proposals/store/keys.ts";
-import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
-import { queryRedis } from "../../proposals/store/redis/probe.ts";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { createRecentChanges } from "../../server/routes/watch/recent-changes.ts";
+import { SETS } from "../../store/keys.ts";
+import { openPostgresStore } from "../../store/postgres/store.ts";
+import { queryRedis } from "../../store/redis/probe.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { id, put } from "../proposals/store-harness.ts";
 import { noLog as log } from "../support/log.ts";
 import { startPostgres } from "../support/postgres.ts";

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { recordName } from "../../proposals/store/keys.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { readLastBackupMs, recordBackup } from "../../server/backup/last-backup.ts";
 import { readBackupHead } from "../../server/backup/read.ts";
 import { assemble, close } from "../../server/components.ts";
 import { exportServerMetrics } from "../../server/process-metrics.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
+import { recordName } from "../../store/keys.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { laggingCluster, runAt } from "../cli/lagging-cluster.ts";
 import { startRedis } from "../support/redis.ts";

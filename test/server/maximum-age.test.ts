@@ -1,11 +1,11 @@
 /** The setting `changesAgeMaxMs` (spec/KEYS.md, "The maximum age"), in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { createExpiryStep } from "../../proposals/sync/expire-changes.ts";
 import { bucketName } from "../../protocol/conflict.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { createRecentChanges } from "../../server/routes/watch/recent-changes.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 import { id, put } from "../proposals/store-harness.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set } from "../support/virtual-cluster.ts";

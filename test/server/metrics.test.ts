@@ -68,7 +68,7 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
 
 test("names of metrics in the code are those of the table", () => {
   const used = new Set<string>();
-  for (const folder of ["proposals", "activities", "server"]) {
+  for (const folder of ["proposals", "store", "activities", "server"]) {
     for (const file of readdirSync(new URL(`${folder}/`, root), {
       recursive: true,
       encoding: "utf8",

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Registry } from "prom-client";
-import { describeStep } from "../../lib/health/change-steps.ts";
-import { assessLag, describeLag, isFallingBehind } from "../../lib/health/lag.ts";
+import { describeStep } from "../../admin/health/change-steps.ts";
+import { assessLag, describeLag, isFallingBehind } from "../../admin/health/lag.ts";
 import { createStop } from "../../proposals/stop.ts";
 import { createContentsEstimator } from "../../server/store/contents.ts";
 import { addOutlookGauges } from "../../server/telemetry/outlook.ts";

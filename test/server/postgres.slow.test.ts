@@ -12,11 +12,16 @@ import pg from "pg";
 import { giveToPostgresUser } from "../../cli/dev/unprivileged.ts";
 import { createCa, issue } from "../../cli/secrets/x509.ts";
 import { MEMBERS_KEY } from "../../proposals/core/context.ts";
-import { DIGEST_MODULUS } from "../../proposals/store/backend.ts";
-import { addHash, type DigestSum, digestOfSum, hashOfState } from "../../proposals/store/digest.ts";
-import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
+import {
+  addHash,
+  DIGEST_MODULUS,
+  type DigestSum,
+  digestOfSum,
+  hashOfState,
+} from "../../proposals/core/digest.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { openStore } from "../../server/store/open.ts";
+import { inspectPostgres } from "../../store/postgres/inspect.ts";
 import { freeUrl, runCli } from "../cli/api-stub.ts";
 import { spawnLoneServer } from "../support/datacenter.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";

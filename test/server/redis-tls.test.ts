@@ -12,8 +12,8 @@ import { after, test } from "node:test";
 import { createServer } from "node:tls";
 import { promisify } from "node:util";
 import { tlsSettings, writeCertificates } from "../../cli/dev/certificates.ts";
-import { createRedis } from "../../proposals/store/redis/connection.ts";
-import { queryRedis } from "../../proposals/store/redis/probe.ts";
+import { createRedis } from "../../store/redis/connection.ts";
+import { queryRedis } from "../../store/redis/probe.ts";
 import { repository } from "../support/doc-blocks.ts";
 import { freePort } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
@@ -26,7 +26,7 @@ const { "peer-tls-cert": cert, "peer-tls-key": key, "peer-tls-ca": ca } = tlsSet
 /** In a child process, because Node reads NODE_EXTRA_CA_CERTS only when it starts. */
 async function openWithCa(urls: readonly string[]): Promise<string[]> {
   const script = `
-    const { openRedisStore } = await import(${JSON.stringify(new URL("../../proposals/store/redis/store.ts", import.meta.url))});
+    const { openRedisStore } = await import(${JSON.stringify(new URL("../../store/redis/store.ts", import.meta.url))});
     const log = { debug() {}, info() {}, warn() {}, error() {} };
     for (const url of process.argv.slice(1)) {
       let said = "";

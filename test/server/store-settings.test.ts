@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
-import { parsePostgresUrl } from "../../proposals/store/postgres/url.ts";
 import { awaitingRestart } from "../../server/settings/changes.ts";
 import { type ConfigError, loadSettings, type Settings } from "../../server/settings/settings.ts";
 import type { Environment, Flags } from "../../server/settings/sources.ts";
+import { parsePostgresUrl } from "../../store/postgres/url.ts";
 import { freeUrl, runCli } from "../cli/api-stub.ts";
 import { startRedis } from "../support/redis.ts";
 

@@ -1,13 +1,13 @@
 /** I19: how long each instance may stay open once all faults have ended. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { openMember } from "../../proposals/store/keys.ts";
-import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import type { ReplicaId, Slot } from "../../protocol/types.ts";
 import { createDatacenter } from "../../sim/datacenter.ts";
 import { type OpenSince, overdue } from "../../sim/invariants/convergence.ts";
 import { createMirror, type Mirror } from "../../sim/invariants/ledger.ts";
+import { openMember } from "../../store/keys.ts";
+import { createUnencodedCodec } from "../../store/record-codec.ts";
 
 const MAX_MS = 30_000;
 const EVERY_MS = 100;

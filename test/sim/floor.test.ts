@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import { encodeMembers } from "../../protocol/members.ts";
 import type {
@@ -19,6 +18,7 @@ import { createDatacenter, type SimDatacenter } from "../../sim/datacenter.ts";
 import { createObserver } from "../../sim/invariants/observer.ts";
 import { recordDeletions } from "../../sim/invariants/purge-rules.ts";
 import { createWorld, pause, runUntil, type World } from "../../sim/world.ts";
+import { createUnencodedCodec } from "../../store/record-codec.ts";
 
 /** The storage of two members. The second has executed 1.8. */
 function watched() {

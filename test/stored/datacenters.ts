@@ -5,8 +5,8 @@
 
 import { createHash } from "node:crypto";
 import { type Client, createClient, type ListResponse } from "../../epoxy-client/src/client.ts";
-import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { buildApp } from "../../server/app.ts";
+import type { DatabaseStore } from "../../store/database.ts";
 import { fakeDeps } from "../server/fake-replica.ts";
 import { createMemoryCluster } from "../support/steady-cluster.ts";
 import type { MemoryCluster } from "../support/virtual-cluster.ts";

@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
+import { openPostgresStore } from "../../store/postgres/store.ts";
 import { quietOptions } from "../proposals/store-postgres-harness.ts";
 import { startPostgres } from "../support/postgres.ts";
 import { sql } from "../support/postgres-admin.ts";

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { silentLog } from "../server/fake-replica.ts";
 import { startRedis } from "../support/redis.ts";
 import type { Database } from "./datacenters.ts";

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { runCli } from "../cli/api-stub.ts";
 import { silentLog } from "../server/fake-replica.ts";
 import { startRedis } from "../support/redis.ts";

@@ -8,9 +8,9 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { undeleteAll } from "../../admin/bulk/undelete-all.ts";
 import { openFileSpool } from "../../cli/commands/undelete-spool.ts";
 import { withIo } from "../../cli/io.ts";
-import { undeleteAll } from "../../epoxy-client/src/bulk/undelete-all.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 

@@ -1,5 +1,5 @@
 import type { TestContext } from "node:test";
-import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import { openRedisStore } from "../../store/redis/store.ts";
 import { silentLog } from "../server/fake-replica.ts";
 import { purge } from "./deleted-folder.ts";
 import { startRedis } from "./redis.ts";

@@ -1,8 +1,8 @@
 /** Restores a backup into an in-memory cluster. */
 import { type RestoreOptions, restoreKeys } from "../../proposals/backup/restore.ts";
-import { openMemoryStore } from "../../proposals/store/memory.ts";
 import type { Source } from "../../server/backup/read.ts";
 import { readKeysToRestore } from "../../server/backup/restore.ts";
+import { openMemoryStore } from "../../store/memory.ts";
 import type { MemoryCluster } from "./virtual-cluster.ts";
 
 /** Replaces the data of datacenter 1. Call it before the cluster is formed. */

@@ -6,11 +6,11 @@ import type { Context } from "../../proposals/core/context.ts";
 import type { Peer } from "../../proposals/core/health.ts";
 import { createParts, type Parts } from "../../proposals/parts.ts";
 import type { Peers, Ports } from "../../proposals/ports.ts";
-import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { createRng } from "../../sim/random.ts";
+import { createMemoryDisk, openMemoryStore } from "../../store/memory.ts";
 
 export function standaloneContext(change: Partial<Ports> = {}): {
   readonly ctx: Context;

@@ -1,4 +1,4 @@
-import type { MemoryDisk } from "../../proposals/store/memory.ts";
+import type { MemoryDisk } from "../../store/memory.ts";
 
 /** A deep copy, for rolling storage back to an older state later. */
 export function copyMemoryDisk(disk: MemoryDisk): MemoryDisk {

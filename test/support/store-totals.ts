@@ -7,15 +7,15 @@ import {
   digestOfSum,
   hashOfLease,
   hashOfState,
-} from "../../proposals/store/digest.ts";
-import { parseStateName, recordName, SETS } from "../../proposals/store/keys.ts";
-import { isPostgresUrl, parsePostgresUrl } from "../../proposals/store/postgres/url.ts";
-import { createChecksumCodec } from "../../proposals/store/record-codec.ts";
-import { createRedis } from "../../proposals/store/redis/connection.ts";
-import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
+} from "../../proposals/core/digest.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { KeyState, LeaseState } from "../../protocol/types.ts";
+import { parseStateName, recordName, SETS } from "../../store/keys.ts";
+import { isPostgresUrl, parsePostgresUrl } from "../../store/postgres/url.ts";
+import { createChecksumCodec } from "../../store/record-codec.ts";
+import { createRedis } from "../../store/redis/connection.ts";
+import { parseRedisUrl } from "../../store/redis/url.ts";
 import { eventually, hangTimeoutMs } from "./wait.ts";
 
 /**
@@ -47,7 +47,7 @@ export async function untilStoresAgree(urls: readonly string[]): Promise<void> {
 /** @throws Error if the totals differ from those of the rows */
 async function postgresDigest(url: string): Promise<bigint> {
   // Imported on demand, because it loads the PostgreSQL driver.
-  const { query } = (await import("../../proposals/store/postgres/inspect.ts")).inspectPostgres(
+  const { query } = (await import("../../store/postgres/inspect.ts")).inspectPostgres(
     url,
     hangTimeoutMs,
   );

@@ -5,9 +5,9 @@
 import type { Socket } from "node:net";
 import type { TestContext } from "node:test";
 import { buildConnector } from "undici";
-import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import type { ConnectPeer } from "../../server/peers/connect.ts";
+import { createMemoryDisk } from "../../store/memory.ts";
 import { runCli } from "../cli/api-stub.ts";
 import type { DepsChange } from "../server/fake-replica.ts";
 import { adminToken, serveDatacenter } from "./served-cluster.ts";

@@ -29,6 +29,7 @@ const COPIED = [
   "package.json",
   "tsconfig.json",
   "activities",
+  "admin",
   "lib/dns",
   "lib/retry",
   "lib/input",
@@ -37,6 +38,7 @@ const COPIED = [
   "scripts",
   "server",
   "sim",
+  "store",
   "workflows",
 ];
 

@@ -1,6 +1,6 @@
 /** The calls of the client that send several requests. */
 
-import { applyMove, skippedCount } from "../../epoxy-client/src/bulk/move.ts";
+import { applyMove, skippedCount } from "../../admin/bulk/move.ts";
 import { markerOf } from "../../epoxy-client/src/locks/lock-keys.ts";
 import { codeOf } from "../support/virtual-cluster.ts";
 import { TOLD } from "./interleave.ts";

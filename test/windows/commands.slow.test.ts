@@ -1,15 +1,15 @@
 /** The commands that send several requests. */
 import assert from "node:assert/strict";
 import { Readable, Writable } from "node:stream";
+import { createImportReader } from "../../admin/bulk/import-reads.ts";
+import { writeEntries } from "../../admin/formats/import-writes.ts";
 import { exit } from "../../cli/exit.ts";
 import { applyPlan } from "../../cli/import/apply.ts";
 import { createKeySet } from "../../cli/import/key-set.ts";
 import { planImport } from "../../cli/import/plan.ts";
 import { withIo } from "../../cli/io.ts";
 import { run } from "../../cli/run.ts";
-import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts";
 import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
-import { writeEntries } from "../../lib/input/import-writes.ts";
 import { TOLD } from "./interleave.ts";
 import { testWindows } from "./keys.ts";
 

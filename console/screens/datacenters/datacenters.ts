@@ -1,7 +1,8 @@
 /** Combines the list of members with each datacenter's own report. */
+
+import type { Assessment } from "../../../admin/health/assess.ts";
+import { isWorkflowFailure } from "../../../admin/health/checks.ts";
 import type { Member } from "../../../epoxy-client/src/client.ts";
-import type { Assessment } from "../../../lib/health/assess.ts";
-import { isWorkflowFailure } from "../../../lib/health/checks.ts";
 import type { OwnView } from "../../../server/console/others.ts";
 import type { ReconfigurationView } from "../../../server/http/app-deps.ts";
 import type { ClusterState } from "../../core/cluster.ts";

@@ -1,6 +1,6 @@
 /** The findings of `epoxy doctor`, problems first. */
 import type { JSX } from "preact";
-import type { Assessment } from "../../../lib/health/assess.ts";
+import type { Assessment } from "../../../admin/health/assess.ts";
 import { plural } from "../../core/format.ts";
 import { Clause, Sentence } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";

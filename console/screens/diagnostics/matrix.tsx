@@ -1,7 +1,7 @@
 /** The round trip from each datacenter to each other one. */
 import type { JSX } from "preact";
+import { hasManyLearners } from "../../../admin/health/learners.ts";
 import type { Member } from "../../../epoxy-client/src/core/types.ts";
-import { hasManyLearners } from "../../../lib/health/learners.ts";
 import type { ClusterState } from "../../core/cluster.ts";
 import { formatDuration } from "../../core/format.ts";
 import { Card, Empty } from "../../ui/layout.tsx";

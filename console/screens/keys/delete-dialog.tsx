@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { consulLocksOf } from "../../../epoxy-client/src/bulk/move-pages.ts";
-import { refuseSplitName } from "../../../epoxy-client/src/bulk/split-name.ts";
+import { consulLocksOf } from "../../../admin/bulk/move-pages.ts";
+import { refuseSplitName } from "../../../admin/bulk/split-name.ts";
 import type { WireBytes } from "../../../epoxy-client/src/client.ts";
 import { mayBeHeld } from "../../../epoxy-client/src/kv/ttl.ts";
 import { labelOf } from "../../core/bytes.ts";

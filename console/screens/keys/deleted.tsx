@@ -10,7 +10,7 @@ import {
   findDeleted,
   obstacles,
   undeleteKey,
-} from "../../../epoxy-client/src/bulk/undelete.ts";
+} from "../../../admin/bulk/undelete.ts";
 import { areSame } from "../../../epoxy-client/src/core/bytes.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { binaryOf, fromBinary, labelOf, lineOf } from "../../core/bytes.ts";

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { exportPrefix } from "../../../epoxy-client/src/bulk/export.ts";
+import { exportPrefix } from "../../../admin/bulk/export.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { saveFile } from "../../core/download.ts";
 import { formatBytes, plural } from "../../core/format.ts";

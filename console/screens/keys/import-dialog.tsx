@@ -1,11 +1,11 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { createImportReader } from "../../../epoxy-client/src/bulk/import-reads.ts";
+import { createImportReader } from "../../../admin/bulk/import-reads.ts";
+import { adviceAfter, type NamedKeys, writeEntries } from "../../../admin/formats/import-writes.ts";
 import { fromWire, toShortWire } from "../../../epoxy-client/src/core/bytes.ts";
 import { isLock } from "../../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../../epoxy-client/src/kv/ttl.ts";
 import { entryFormats } from "../../../lib/input/entry-formats.ts";
-import { adviceAfter, type NamedKeys, writeEntries } from "../../../lib/input/import-writes.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { formatBytes, formatCount, formatKeysDone, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";

@@ -1,11 +1,11 @@
 /** Validates a whole import file with the parsers of `epoxy import`. Loaded on demand. */
-import { SplitNameSearch } from "../../../epoxy-client/src/bulk/split-name.ts";
+import { SplitNameSearch } from "../../../admin/bulk/split-name.ts";
+import { EntryDecoder, STALE_EXPORT } from "../../../admin/formats/entries.ts";
+import { jsonValuesOf } from "../../../admin/formats/json-values.ts";
+import { repeatedKeysWarning } from "../../../admin/formats/repeated-keys.ts";
 import { decompressed } from "../../../lib/input/compression.ts";
-import { EntryDecoder, STALE_EXPORT } from "../../../lib/input/entries.ts";
 import type { Entry, EntryBytes } from "../../../lib/input/entry-formats.ts";
 import { InputError } from "../../../lib/input/input-error.ts";
-import { jsonValuesOf } from "../../../lib/input/json-values.ts";
-import { repeatedKeysWarning } from "../../../lib/input/repeated-keys.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { binaryOf, labelOf } from "../../core/bytes.ts";
 import { formatBytes } from "../../core/format.ts";

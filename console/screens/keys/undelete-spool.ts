@@ -1,6 +1,6 @@
 /** The spool of an undelete, in IndexedDB, so that it survives a reload or a closed tab. */
-import type { DeletedKey } from "../../../epoxy-client/src/bulk/undelete.ts";
-import type { Spool } from "../../../epoxy-client/src/bulk/undelete-all.ts";
+import type { DeletedKey } from "../../../admin/bulk/undelete.ts";
+import type { Spool } from "../../../admin/bulk/undelete-all.ts";
 
 const DATABASE = "epoxy-undelete";
 const STORE = "batches";

@@ -1,7 +1,7 @@
 /** The load and the store of each datacenter. */
 import type { JSX } from "preact";
-import type { Assessment } from "../../../lib/health/assess.ts";
-import { hasManyLearners } from "../../../lib/health/learners.ts";
+import type { Assessment } from "../../../admin/health/assess.ts";
+import { hasManyLearners } from "../../../admin/health/learners.ts";
 import type { Figures } from "../../../server/telemetry/figures.ts";
 import type { ClusterState } from "../../core/cluster.ts";
 import { formatBytes, formatCount, formatDuration } from "../../core/format.ts";

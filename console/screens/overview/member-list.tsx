@@ -1,6 +1,6 @@
 /** A list of remarks in which those about many learners are folded, so that the rest stand out. */
 import type { JSX } from "preact";
-import { hasManyLearners } from "../../../lib/health/learners.ts";
+import { hasManyLearners } from "../../../admin/health/learners.ts";
 
 /** `votes` is false only for a remark about a learner. */
 type Item = { readonly votes: boolean; readonly element: JSX.Element };

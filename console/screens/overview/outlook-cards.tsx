@@ -1,9 +1,9 @@
 /** The members that lag, and what fills each store. */
 import type { JSX } from "preact";
-import type { Assessment } from "../../../lib/health/assess.ts";
-import { describeLag } from "../../../lib/health/lag.ts";
-import { withNotableSpace } from "../../../lib/health/learners.ts";
-import { CONTENTS, describeRetainedLog } from "../../../lib/health/space.ts";
+import type { Assessment } from "../../../admin/health/assess.ts";
+import { describeLag } from "../../../admin/health/lag.ts";
+import { withNotableSpace } from "../../../admin/health/learners.ts";
+import { CONTENTS, describeRetainedLog } from "../../../admin/health/space.ts";
 import { formatBytes } from "../../core/format.ts";
 import { Sentence } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";

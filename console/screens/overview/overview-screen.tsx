@@ -1,8 +1,8 @@
 import "./overview.css";
 import type { JSX } from "preact";
-import type { Assessment } from "../../../lib/health/assess.ts";
-import { coordinatorName, describeChange } from "../../../lib/health/describe-change.ts";
-import { learnerOf } from "../../../lib/health/learners.ts";
+import type { Assessment } from "../../../admin/health/assess.ts";
+import { coordinatorName, describeChange } from "../../../admin/health/describe-change.ts";
+import { learnerOf } from "../../../admin/health/learners.ts";
 import { useCluster } from "../../core/cluster.ts";
 import { useHealth } from "../../core/health.ts";
 import { hrefOf, type Route } from "../../core/router.ts";

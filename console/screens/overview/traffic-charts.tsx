@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import type { Assessment } from "../../../lib/health/assess.ts";
+import type { Assessment } from "../../../admin/health/assess.ts";
 import { formatCount, formatDuration } from "../../core/format.ts";
 import { hrefOf, type Route, textParameter } from "../../core/router.ts";
 import { type Rates, type Sample, sum } from "../../core/traffic.ts";

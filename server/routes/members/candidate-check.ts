@@ -4,8 +4,8 @@
  */
 import type { FastifyRequest } from "fastify";
 import { EpoxyError } from "../../../protocol/errors.ts";
-import { CONTROL_CHARACTER, parseMember, parseMemberUrl } from "../../../protocol/parse-member.ts";
 import type { Candidate } from "../../../protocol/messages.ts";
+import { CONTROL_CHARACTER, parseMember, parseMemberUrl } from "../../../protocol/parse-member.ts";
 import type { Others } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { isHttpUrl } from "../../http/http-url.ts";

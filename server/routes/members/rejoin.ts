@@ -4,8 +4,8 @@
  */
 import { shellWord } from "../../../lib/input/shell-word.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
-import type { Member } from "../../../protocol/types.ts";
 import type { Candidate } from "../../../protocol/messages.ts";
+import type { Member } from "../../../protocol/types.ts";
 import type { Others } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { apiAddressProblemOf } from "./api-address.ts";

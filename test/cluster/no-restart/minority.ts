@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { queryRedis } from "../../../proposals/store/redis/probe.ts";
+import { queryRedis } from "../../../store/redis/probe.ts";
 import {
   type ApiResponse,
   bodyOf,

@@ -1,7 +1,7 @@
 /** A Redis that cannot keep a promise is not voted on: the server says so in one line. */
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { queryRedis } from "../../../proposals/store/redis/probe.ts";
+import { queryRedis } from "../../../store/redis/probe.ts";
 import { bodyOf, type ErrorResponse } from "../../support/api.ts";
 import { spawnLoneServer } from "../../support/datacenter.ts";
 import { freePort } from "../../support/ports.ts";

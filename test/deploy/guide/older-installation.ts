@@ -3,7 +3,7 @@
  * began with `bootstrap`.
  */
 import assert from "node:assert/strict";
-import type { Health } from "../../../lib/health/member.ts";
+import type { Health } from "../../../admin/health/member.ts";
 import type { Machine } from "./machine.ts";
 
 /** Steps 3 to 6 of such an installation, on a machine that has the package. */

@@ -3,7 +3,7 @@
  * as the ordinary role that owns it.
  */
 
-import { inspectPostgres } from "../../../proposals/store/postgres/inspect.ts";
+import { inspectPostgres } from "../../../store/postgres/inspect.ts";
 import { startCitus } from "../../support/citus.ts";
 import { startPostgres, type TestPostgres } from "../../support/postgres.ts";
 import { type PostgresProxy, startPostgresProxy } from "../../support/postgres-proxy.ts";

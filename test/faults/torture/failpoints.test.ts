@@ -10,7 +10,7 @@ import { textOf } from "../../support/doc-blocks.ts";
 import { driverSteps, memberSteps, steps } from "./failpoints/steps.ts";
 
 test("the campaigns use each failpoint of the source, and no other", () => {
-  const inSource = ["proposals", "activities"]
+  const inSource = ["proposals", "store", "activities"]
     .flatMap((folder) =>
       readdirSync(new URL(`../../../${folder}`, import.meta.url), { recursive: true }).map(
         (file) => `${folder}/${file}`,

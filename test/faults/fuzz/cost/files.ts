@@ -1,10 +1,10 @@
 /** A target for each parser of files. Each gets its format with grown fields, and as grown text. */
 import { setImmediate } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
+import { EntryDecoder } from "../../../../admin/formats/entries.ts";
+import { jsonValuesOf } from "../../../../admin/formats/json-values.ts";
 import { desiredOf } from "../../../../cli/commands/members.ts";
 import { parseObject, parseTxn } from "../../../../cli/commands/txn.ts";
-import { EntryDecoder } from "../../../../lib/input/entries.ts";
-import { jsonValuesOf } from "../../../../lib/input/json-values.ts";
 import { uncompressed } from "../../../../lib/input/uncompressed.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
 import { parseJwks } from "../../../../server/access/jwks.ts";

@@ -2,9 +2,10 @@
  * Polls the routes of the console while a key changes. They read local state, so a result may be
  * stale, but never wrong.
  */
+
+import { assess } from "../../../../admin/health/assess.ts";
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { parseJsonBody } from "../../../../epoxy-client/src/transport/outcome.ts";
-import { assess } from "../../../../lib/health/assess.ts";
 import { type Actor, attempt, eventually, type Work } from "../workload/work.ts";
 
 type Shown = {

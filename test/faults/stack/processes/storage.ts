@@ -1,7 +1,7 @@
 /** The capacities of real stores, and outages without a fixed length. */
 import { redisUrl } from "../../../../cli/dev/layout.ts";
-import { inspectRedis } from "../../../../proposals/store/redis/inspect.ts";
 import { inspectStore } from "../../../../server/store/open.ts";
+import { inspectRedis } from "../../../../store/redis/inspect.ts";
 import type { Api } from "../../../support/api.ts";
 import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";

@@ -4,7 +4,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { redisUrl } from "../../../../cli/dev/layout.ts";
 import { asEpoxyUser } from "../../../../cli/dev/redis-files.ts";
-import { inspectRedis } from "../../../../proposals/store/redis/inspect.ts";
+import { inspectRedis } from "../../../../store/redis/inspect.ts";
 import { runCli } from "../../../cli/api-stub.ts";
 import { untilStoresAgree } from "../../../support/store-totals.ts";
 import { eventually, hangTimeoutMs } from "../../../support/wait.ts";

@@ -2,7 +2,6 @@
 
 import { assembleWithTransport } from "../../../../epoxy-client/src/assemble.ts";
 import { restoreKeys } from "../../../../proposals/backup/restore.ts";
-import { createMemoryDisk, openMemoryStore } from "../../../../proposals/store/memory.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
 import { readKeysToRestore } from "../../../../server/backup/restore.ts";
 import { type Cluster, type ClusterOptions, createCluster } from "../../../../sim/cluster.ts";
@@ -12,6 +11,7 @@ import { hold, startFaults } from "../../../../sim/faults.ts";
 import { createObserver } from "../../../../sim/invariants/observer.ts";
 import { settle } from "../../../../sim/run.ts";
 import { pause, violate, type World } from "../../../../sim/world.ts";
+import { createMemoryDisk, openMemoryStore } from "../../../../store/memory.ts";
 import { clientFactory } from "../clients.ts";
 import type { Learner, Stack } from "../stack.ts";
 import { attempt } from "../workload/work.ts";

@@ -1,9 +1,10 @@
 /** The capacities of simulated stores, and outages without a fixed length. */
-import { recordName } from "../../../../proposals/store/keys.ts";
+
 import { fixedLimits } from "../../../../protocol/limits.ts";
 import type { Cluster } from "../../../../sim/cluster.ts";
 import { running } from "../../../../sim/datacenter.ts";
 import type { World } from "../../../../sim/world.ts";
+import { recordName } from "../../../../store/keys.ts";
 import type { Storage } from "../stack.ts";
 
 /**

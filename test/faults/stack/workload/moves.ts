@@ -3,9 +3,9 @@
  * unique items, so the store shows whether a write was lost or duplicated.
  */
 
-import { applyMove, MoveConflict, previewMove } from "../../../../epoxy-client/src/bulk/move.ts";
-import { pageKeysMax } from "../../../../epoxy-client/src/bulk/move-pages.ts";
-import { isSkipped, type Move } from "../../../../epoxy-client/src/bulk/move-plan.ts";
+import { applyMove, MoveConflict, previewMove } from "../../../../admin/bulk/move.ts";
+import { pageKeysMax } from "../../../../admin/bulk/move-pages.ts";
+import { isSkipped, type Move } from "../../../../admin/bulk/move-plan.ts";
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { type Actor, attempt, insist, type Listing, shortTimeout, type Work } from "./work.ts";
 

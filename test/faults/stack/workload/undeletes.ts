@@ -3,7 +3,7 @@
  * keys. In a cluster that purges, some undeletes wait until the tombstones are gone.
  */
 
-import { undeleteAll } from "../../../../epoxy-client/src/bulk/undelete-all.ts";
+import { undeleteAll } from "../../../../admin/bulk/undelete-all.ts";
 import { RequestError } from "../../../../epoxy-client/src/client.ts";
 import { type Actor, attempt, listing, type Work } from "./work.ts";
 

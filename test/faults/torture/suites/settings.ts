@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { redisUrl } from "../../../../cli/dev/layout.ts";
-import { queryRedis } from "../../../../proposals/store/redis/probe.ts";
+import { queryRedis } from "../../../../store/redis/probe.ts";
 import { deployed } from "../../../support/redis.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { lacksCompiler, truncateToSynced } from "../disk/synced.ts";
