@@ -9,8 +9,7 @@
  *                                       memory
  *                         three, five   latency in that many regions
  *                         locks         a lock's cycle, and its hand-over between three regions
- *                         contention    30 waiters for one ordered lock, in three regions. A
- *                                       baseline up to 0.6.0 is left out
+ *                         contention    30 waiters for one ordered lock, in three regions
  *                         loss          writes while one of three regions has a cut link or a slow
  *                                       disk, or is partitioned or killed. The slow disk needs
  *                                       strace and the right to attach it. When this part runs

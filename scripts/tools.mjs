@@ -130,11 +130,7 @@ export function findRedis() {
 
 /** The path of the Temporal CLI, or null. */
 export function findTemporal() {
-  // Release 0.1.0 installed it in ~/.cache whatever XDG_CACHE_HOME said.
-  const earlier = process.env["TEMPORAL_CLI"]
-    ? null
-    : onPath("temporal", join(homedir(), ".cache", "epoxy", "bin"));
-  return preferSupported(temporalCandidates(), isTemporalSupported) ?? earlier;
+  return preferSupported(temporalCandidates(), isTemporalSupported);
 }
 
 /**

@@ -29,8 +29,6 @@ import type { Workload } from "./workloads.ts";
 
 export type Candidate = {
   readonly id: CandidateId;
-  readonly hasBoundedReads: boolean;
-  readonly hasLockQueue: boolean;
   /**
    * Resumes the cluster for `act`, without delays.
    * @param leader the member that leads, if the store has a leader
@@ -116,8 +114,6 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
   pause();
   return {
     id,
-    hasBoundedReads: cluster.hasBoundedReads,
-    hasLockQueue: cluster.hasLockQueue,
     async takeTurn(leader, act) {
       cluster.signal("SIGCONT");
       await Promise.all([

@@ -6,10 +6,6 @@ import type { RelayedMember } from "./relay.ts";
 export type Cluster = {
   readonly store: Load["store"];
   readonly version: string;
-  /** A baseline may be older than bounded reads. */
-  readonly hasBoundedReads: boolean;
-  /** Whether its Go client can take ordered locks, which it cannot with an older baseline. */
-  readonly hasLockQueue: boolean;
   readonly endpoints: readonly string[];
   readonly peers: readonly RelayedMember[];
   /**

@@ -55,14 +55,12 @@ export async function startEpoxy(
   const places = cluster.layout.datacenters;
   const first = places[0] as DatacenterPlace;
   const endpoints = places.map((place) => apiUrl(place));
-  const { format = 1, replicas } = await viewAt(first);
+  const { format, replicas } = await viewAt(first);
   const idOf = (place: DatacenterPlace) => replicas.find(({ name }) => name === place.name)?.id;
   const serverPids = (): number[] => cluster.datacenters().flatMap((each) => each.pids().server);
   return {
     store: "epoxy",
     version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeRedis(redisUrl(first))})`,
-    hasBoundedReads: await hasInApi(first, "maxAgeMs"),
-    hasLockQueue: await hasInApi(first, "acquireLock"),
     endpoints,
     peers: places.map((place) => ({
       target: new URL(peerUrl(place)).host,
@@ -80,11 +78,6 @@ export async function startEpoxy(
     leader: async () => null,
     setPeerUrls: (urls) => setPeerUrls(places, urls, signal),
   };
-}
-
-async function hasInApi(place: DatacenterPlace, name: string): Promise<boolean> {
-  const response = await fetch(`${apiUrl(place)}/openapi.json`);
-  return (await response.text()).includes(`"${name}"`);
 }
 
 function pidsOf(cluster: LocalCluster): ReturnType<Cluster["pids"]> {

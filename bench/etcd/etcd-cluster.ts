@@ -63,8 +63,6 @@ export async function startEtcd(
   return {
     store: "etcd",
     version: `etcd ${etcd.version}`,
-    hasBoundedReads: false,
-    hasLockQueue: true,
     endpoints,
     peers: members.map(({ peerUrl }) => ({
       target: new URL(peerUrl).host,

@@ -56,8 +56,8 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
   const { candidates, settings, results } = sitting;
   const { pairs, seconds } = settings;
   const all = Object.values<Workload>(onMachine);
-  const supports = ({ id, hasBoundedReads }: Candidate, { etcdCounterpart, readMode }: Workload) =>
-    id === "etcd" ? etcdCounterpart === undefined : readMode !== "bounded" || hasBoundedReads;
+  const supports = ({ id }: Candidate, { etcdCounterpart }: Workload) =>
+    id !== "etcd" || etcdCounterpart === undefined;
   const usage: Usage[] = [];
   results.usage = usage;
   const turnOf = (candidate: Candidate, round: Run["round"]): Turn => ({
@@ -139,8 +139,8 @@ async function regionRounds(sitting: Sitting, part: RegionPart, isWarm: boolean)
     settings.only === null
       ? [...Object.values(acrossRegions), ...subsets.reads]
       : subsets[settings.only];
-  const workloadsOf = ({ hasBoundedReads }: Candidate) =>
-    all.filter(({ readMode }) => readMode !== "bounded" || hasBoundedReads);
+  const workloadsOf = ({ id }: Candidate) =>
+    all.filter(({ readMode }) => readMode !== "bounded" || id !== "etcd");
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
       await warmUp(sitting, part, candidate, [
@@ -177,8 +177,7 @@ export async function measureLocks(sitting: Sitting, isWarm: boolean): Promise<v
 
 /** @param isWarm whether an earlier part has run on the clusters */
 export async function measureContention(sitting: Sitting, isWarm: boolean): Promise<void> {
-  const candidates = sitting.candidates.filter(({ hasLockQueue }) => hasLockQueue);
-  for (const candidate of candidates) {
+  for (const candidate of sitting.candidates) {
     await candidate.takeTurn(0, async () => {
       await warmUp(sitting, "contention", candidate, [
         ...(isWarm ? [] : [onMachine.writes64]),
@@ -187,7 +186,7 @@ export async function measureContention(sitting: Sitting, isWarm: boolean): Prom
       await candidate.useRelay();
     });
   }
-  await takeTurns({ ...sitting, candidates }, "contention", regionsOf.three, async (turn) =>
+  await takeTurns(sitting, "contention", regionsOf.three, async (turn) =>
     sitting.record(await runAcross(sitting, turn, regionsOf.three, contended)),
   );
 }

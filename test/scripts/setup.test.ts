@@ -132,11 +132,9 @@ test("a program is found on PATH only if it can be run", (t) => {
   assert.equal(outputOf(join(bin, "no-program")), null);
 });
 
-test("the cache follows an absolute XDG_CACHE_HOME, and a Temporal CLI in ~/.cache is still found", (t) => {
+test("the cache follows an absolute XDG_CACHE_HOME", (t) => {
   const { folder, home } = newMachine(t);
   assert.equal(cacheFolder(), join(folder, "a cache", "epoxy"));
-  const earlier = writeProgram(join(home, ".cache", "epoxy", "bin", "temporal"), temporalVersion);
-  assert.equal(findTemporal(), earlier);
   process.env.XDG_CACHE_HOME = "relative";
   assert.equal(cacheFolder(), join(home, ".cache", "epoxy"));
 });
