@@ -36,6 +36,13 @@ const PERMISSIONS_PATH = "/permissions";
 /** Enough for the longest list of `epoxy init`. */
 const QUERY_BYTES_MAX = 32 * 1024;
 
+/** What tells a reply from the JSON of a server that is not Epoxy's. */
+const FIELD_OF_REPLY: Partial<Record<PeerQuery["kind"], string>> = {
+  candidate: "state",
+  ownView: "figures",
+  keyCopy: "version",
+};
+
 type Question = {
   readonly path: string;
   readonly forOverview?: boolean;
@@ -115,7 +122,9 @@ export async function queryInV1(
     .finally(() => pool.destroy());
   const { status } = response;
   const json = parseObject(response.body);
-  if (status === 200 && json !== null) return { reply: replyFromJson(query, json) };
+  const field = FIELD_OF_REPLY[query.kind];
+  if (status === 200 && json !== null && (field === undefined || field in json))
+    return { reply: replyFromJson(query, json) };
   const { code, message, instance } = Object(json?.["error"]) as Record<string, unknown>;
   // Epoxy's errors always have a code. Those of a proxy that forwards only some paths have none.
   const isUnknown =

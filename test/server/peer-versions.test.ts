@@ -54,6 +54,15 @@ describe("behind a proxy that passes on only the path of version 1", () => {
     assert.deepEqual(paths, [V2, V1, V1, V1]);
   });
 
+  test("while it refuses every path, version 2 is kept and nothing is advised", async (t) => {
+    const { send, paths, allowed, warnings } = await proxied(t);
+    allowed.pop();
+    await assert.rejects(send());
+    allowed.push(V1, V2);
+    await send();
+    assert.deepEqual([paths, warnings], [[V2, V1, V2], []]);
+  });
+
   test("the log names the path to pass on", async (t) => {
     const { send, warnings } = await proxied(t);
     await Promise.all([send(), send()]);
