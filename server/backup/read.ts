@@ -3,7 +3,6 @@
  */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { text } from "node:stream/consumers";
 import { inUtf8 } from "../../lib/input/decode.ts";
 import { uncompressed } from "../../lib/input/uncompressed.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
@@ -50,7 +49,12 @@ export async function checkBackup(source: Source): Promise<Backup> {
  */
 export async function readBackupHead(file: string): Promise<Head | null> {
   try {
-    const [line = ""] = (await text(createReadStream(file, { end: HEAD_BYTES_MAX }))).split("\n");
+    let start = Buffer.alloc(0);
+    for await (const chunk of inUtf8(uncompressed(createReadStream(file)))) {
+      start = Buffer.concat([start, chunk]);
+      if (start.length >= HEAD_BYTES_MAX || start.includes("\n")) break;
+    }
+    const [line = ""] = new TextDecoder().decode(start).split("\n");
     return headOf(file, JSON.parse(line));
   } catch {
     return null;
@@ -164,6 +168,11 @@ function parse(file: string, line: string, number: number): object {
   } catch {
     // The error is thrown below.
   }
+  if (number === 1)
+    throw new EpoxyError(
+      "badRequest",
+      `${file} is not a backup of Epoxy in UTF-8 or gzip: if it is one, decompress or convert it first`,
+    );
   throw corrupt(file, `line ${number} is not a JSON object`);
 }
 

@@ -1,8 +1,10 @@
 /** A backup has every acknowledged write, or the command fails and keeps the earlier file. */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 import { test } from "node:test";
+import { gunzipSync, gzipSync } from "node:zlib";
 import { checkBackup } from "../../server/backup/read.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { freeUrl } from "./api-stub.ts";
@@ -51,6 +53,14 @@ test("with a partitioned datacenter", async (t) => {
     assert.match(stderr, /another cluster.*move it/);
   });
 
+  await t.test("nor does it replace a compressed one", async (t) => {
+    const compressed = join(folder, "other.gz");
+    writeFileSync(compressed, gzipSync(good));
+    const empty = (await servedCluster(t)).places[0].apiUrl;
+    const { code } = await runAt([empty], "backup", compressed);
+    assert.deepEqual([code, gunzipSync(readFileSync(compressed)).toString()], [3, good]);
+  });
+
   await t.test(
     "--incomplete saves the datacenter without a quorum, and marks the file",
     async () => {
@@ -61,3 +71,11 @@ test("with a partitioned datacenter", async (t) => {
     },
   );
 });
+
+test("a backup in another compression is not called corrupt", () =>
+  assert.rejects(
+    checkBackup({ name: "b.zst", read: () => Readable.from([Buffer.from("28b52ffd00", "hex")]) }),
+    {
+      message: /^b.zst is not a backup of Epoxy in UTF-8 or gzip: .*decompress/,
+    },
+  ));

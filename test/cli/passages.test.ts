@@ -116,7 +116,7 @@ test("backup discards an invalid response, and tries the next datacenter", async
   assert.deepEqual([found.code, found.stdout], [0, whole]);
   const { code, stdout, stderr } = await runCli(["backup", "-", "--api", login.url]);
   assert.deepEqual([code, stdout], [1, ""]);
-  assert.ok(stderr.includes(`what ${login.url} sent is corrupt`), stderr);
+  assert.ok(stderr.includes(`what ${login.url} sent is not a backup`), stderr);
 });
 
 test("backup to a pipe fails on a truncated stream, without failover", async (t) => {
