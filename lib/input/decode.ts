@@ -23,7 +23,11 @@ export function decodeText(
   } catch {
     // The decoder's error has no place.
   }
-  const lossy = new TextDecoder(encoding).decode(bytes);
+  // A replacement character that the text itself has is not the place.
+  const others = bytes.map((byte, i) =>
+    byte === 0xbd && bytes[i - 1] === 0xbf && bytes[i - 2] === 0xef ? 0xbc : byte,
+  );
+  const lossy = new TextDecoder(encoding).decode(others);
   const place = lineAndColumn(lossy, lossy.replaceAll("\0", "\ufffd").indexOf("\ufffd"), line);
   throw new InputError(
     `${place}: it is not saved as UTF-8 text: convert it, or extract it if it is an archive`,

@@ -27,6 +27,7 @@ describe("text is decoded from", () => {
 
 describe("invalid encodings are rejected, with their position", () => {
   const cases: [string, Uint8Array, RegExp][] = [
+    ["a wrong byte after a replacement character", bytes("\ufffd\n", [0xe9]), /^line 2, column 1:/],
     [
       "a Windows code page",
       bytes('{\r\n"é": "caf', [0xe9], '"}'),
