@@ -24,7 +24,8 @@ type Effect = { readonly writable: boolean; readonly text: string };
 const ELSEWHERE = { command: "with --api URL", console: "by opening its console" } as const;
 export const REMOVED = {
   command: "this datacenter was removed. Stop it, and give the address of a member with --api URL",
-  console: "this datacenter was removed. Stop it, and open the console of a member",
+  console:
+    "this datacenter was removed, so its keys and leases are out of date. Stop it, and open the console of a member",
 } as const;
 
 export function summarizeHealth(

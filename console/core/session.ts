@@ -46,6 +46,12 @@ export function useSession(): Session {
   return useContext(SessionContext) as Session;
 }
 
+/** For a datacenter that refuses every write, so that no screen offers one. */
+export function withoutWrites(session: Session): Session {
+  const may: Session["may"] = (scope, key) => scope !== "write" && session.may(scope, key);
+  return { ...session, may, mayWriteSome: false };
+}
+
 /** The token survives a reload, and ends with the tab. */
 export function storedToken(): string | null {
   return sessionStorage.getItem(TOKEN_ITEM);

@@ -4,11 +4,11 @@
  */
 import "./frame.css";
 import type { JSX } from "preact";
-import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { labelOf } from "../core/bytes.ts";
 import { ClusterContext, type ClusterState } from "../core/cluster.ts";
 import { hrefOf, navigate, useRoute } from "../core/router.ts";
-import { type Session, useSession } from "../core/session.ts";
+import { type Session, SessionContext, useSession, withoutWrites } from "../core/session.ts";
 import { useLoad } from "../core/use-load.ts";
 import { PageHeader } from "../ui/layout.tsx";
 import { ErrorBoundary } from "./error-boundary.tsx";
@@ -27,6 +27,11 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
   const cluster = useLoad(load, [seesCluster], seesCluster ? POLL_MS : undefined) as ReturnType<
     typeof useLoad<ClusterState>
   >;
+  const isRemoved = cluster.data?.cluster.replica.status === "removed";
+  const usable = useMemo(
+    () => (isRemoved ? withoutWrites(session) : session),
+    [isRemoved, session],
+  );
   const allowed = screens.filter(({ needsAllKeys }) => seesCluster || !needsAllKeys);
   const screen = allowed.find(({ name }) => name === route.screen);
   const shown = useRef(route.screen);
@@ -64,7 +69,9 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
             </PageHeader>
           ) : (
             <ErrorBoundary part="this view" retryOn={route}>
-              <screen.Component route={route} />
+              <SessionContext.Provider value={usable}>
+                <screen.Component route={route} />
+              </SessionContext.Provider>
             </ErrorBoundary>
           )}
         </main>

@@ -211,7 +211,7 @@ function MoveFields({ fields: { to }, mayMove, isDisabled, onChange }: FieldsPro
           type="checkbox"
           onChange={(e) => onChange({ includesLeased: e.currentTarget.checked })}
         />{" "}
-        Include keys with a lease other than a TTL. None of them is a lock.
+        Include keys with a lease other than a TTL. I have checked that none is a lock.
       </label>
     </fieldset>
   );

@@ -88,7 +88,7 @@ describe("a held lock is named by", { skip: noBrowser }, () => {
     const shown = await open("#/keys?prefix=jobs/");
     await shown.press("Import");
     await chooseFile(t, shown, ["jobs/pool", "jobs/plain"]);
-    await shown.find("checkbox", "Overwrite keys that exist").click();
+    await shown.find("checkbox", "Overwrite keys that exist, except locks").click();
     await shown.confirm("Import 2 keys", "Imported 1 key. Skipped 1 key.");
     await shown.sees("jobs/pool", ".page-header ~ .warning");
     assert.equal((await client.get("jobs/pool")).value, "epoxy-semaphore:2");

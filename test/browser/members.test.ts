@@ -12,6 +12,9 @@ import { openConsole } from "../support/console-page.ts";
 import { startDatacenter, type TestDatacenter } from "../support/datacenter.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
+const REMOVED =
+  "This datacenter was removed, so its keys and leases are out of date. Stop it, and open the console of a member.";
+
 const name = "kyoto.asia_northeast2.production.secondary_datacenter.zone_b.01";
 const COORDINATOR = "epoxy/default/coordinator";
 
@@ -115,13 +118,21 @@ describe("a datacenter's way through the members", { skip: noBrowser }, () => {
     const shown = await openConsole(t, kyoto.apiUrl);
     for (const screen of ["overview", "datacenters", "diagnostics"]) {
       await shown.page.evaluate(`location.hash = "#/${screen}"`);
-      await shown.sees("This datacenter was removed. Stop it, and open the console of a member.");
+      await shown.sees(REMOVED);
       await shown.checkLooks(`members-removed-${screen}`);
       assert.doesNotMatch(
         await shown.page.evaluate("document.body.innerText"),
         /takeover|majority|writes have stopped/,
       );
     }
+  });
+
+  test("its console offers no write", async (t) => {
+    const shown = await openConsole(t, kyoto.apiUrl);
+    await shown.page.evaluate('location.hash = "#/keys"');
+    await shown.sees(REMOVED);
+    await shown.checkLooks("members-removed-keys");
+    assert.doesNotMatch(await shown.page.evaluate("document.body.innerText"), /Import|Create key/);
   });
 
   test("the link to Temporal stays while the coordinator does not respond", async (t) => {

@@ -231,7 +231,7 @@ function ImportFields({ fields, isDisabled, onChange }: FieldsProps): JSX.Elemen
           type="checkbox"
           onChange={(e) => onChange({ overwrites: e.currentTarget.checked })}
         />{" "}
-        Overwrite keys that exist
+        Overwrite keys that exist, except locks
       </label>
       <label>
         <input

@@ -201,7 +201,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     assert.deepEqual(await values(), ["old", "new"]);
     await shown.press("Import");
     await choose("consul.json.gz", content);
-    await shown.find("checkbox", "Overwrite keys that exist").click();
+    await shown.find("checkbox", "Overwrite keys that exist, except locks").click();
     await shown.confirm("Import 2 keys", "Imported 2 keys.");
     assert.deepEqual(await values(), ["new", "new"]);
   });
@@ -214,7 +214,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=held/");
     await shown.press("Import");
     await (await shown.page.waitForSelector("input[type=file]")).uploadFile(file);
-    await shown.find("checkbox", "Overwrite keys that exist").click();
+    await shown.find("checkbox", "Overwrite keys that exist, except locks").click();
     await shown.confirm("Import 2 keys", "Imported 1 key. Skipped 1 key.");
     assert.equal((await client.get("held/leader")).value, "paris");
   });
