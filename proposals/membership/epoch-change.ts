@@ -24,7 +24,7 @@ import { instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { PeerReply, PeerRequestOf } from "../../protocol/messages.ts";
 import { boundary, inSettled, makeSettled } from "../../protocol/settled.ts";
 import type { Epoch, InstanceId, ReplicaId, ReplicaState } from "../../protocol/types.ts";
-import { allOpen, applyStep, applyWrites, type Context } from "../core/context.ts";
+import { allOpen, applyStep, applyWrites, type Context, clusterFormat } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { about } from "../core/log-subject.ts";
@@ -168,7 +168,7 @@ async function enterNextEpoch(
     if (reply.kind !== "activated") return true;
     ctx.failpoint?.("after activate");
     about(ctx.log, { epoch: reply.epoch }).info(
-      { drainedMs: Math.round(ctx.clock.monotonicMs() - sinceMs) },
+      { drainedMs: Math.round(ctx.clock.monotonicMs() - sinceMs), format: clusterFormat(ctx) },
       "activated",
     );
     if (isAtEnd)
