@@ -226,7 +226,7 @@ story("step 9: the records below a snapshot's gap are pruned, also after a resta
   await s.write(60);
   // Under the small bound its backlog would be full, and it would ignore the Commits below.
   s.world.limits.logBytesMax *= 100;
-  await s.pass(1_000);
+  await s.until("3 has the new bound", () => s.replica(3).report().log.boundBytes > BOUND);
   s.cluster.network.healAll();
   await s.untilMidTransfer(3);
   const held = [1, 2].map((source) => s.refuse(source, ({ kind }) => kind === "snapshotChanges"));
