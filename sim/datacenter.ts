@@ -186,7 +186,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     },
   });
   const ports: Ports = {
-    limits: limits,
+    limits,
     formats,
     store: world.changesAgeMaxMs === null ? store : withExpiryCheck(world, datacenter, store),
     peers: deps.peers(() => process),
