@@ -44,7 +44,8 @@ export function createLoadShedder(
         return store.transact(timedStep, options).finally(() => {
           const nowMs = clock.monotonicMs();
           const waitedMs = nowMs - (waiting.get(transaction) ?? nowMs);
-          if (waitedMs > limits.peerTimeoutMs / 2 && isActive()) slowStartMs = nowMs;
+          // A vote may wait behind three transactions of this size.
+          if (waitedMs > limits.peerTimeoutMs / 3 && isActive()) slowStartMs = nowMs;
           waiting.delete(transaction);
         });
       },
@@ -67,7 +68,8 @@ export function createLoadShedder(
     // It grows again, since a store with a high latency can catch up only in large transactions.
     valuesMax() {
       const share = (clock.monotonicMs() - slowStartMs) / limits.sheddingMs;
-      return limits.transactionValuesMax * Math.min(1, limits.slowStartShare + share);
+      // The lowest limit holds for a while. One just above it would admit a whole further instance.
+      return limits.transactionValuesMax * Math.min(1, Math.max(limits.slowStartShare, share));
     },
   };
 }

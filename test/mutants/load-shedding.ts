@@ -57,7 +57,7 @@ export const loadShedding: readonly Mutant[] = [
   mutant(
     "79b: the transactions stay small",
     SHEDDER,
-    "limits.slowStartShare + share",
+    "Math.max(limits.slowStartShare, share)",
     "isActive() ? limits.slowStartShare : 1",
     `${TEST}a high latency`,
   ),
