@@ -29,7 +29,7 @@ describe("/v1/cluster", () => {
         ]),
       },
       {
-        clusterId: "c1",
+        clusterId: "c1".repeat(16),
         name: "default",
         epoch: 2,
         format: 1,

@@ -48,7 +48,7 @@ export function fakeReport(change: Partial<ReplicaReport> = {}): ReplicaReport {
   });
   return {
     status: "active",
-    clusterId: "c1",
+    clusterId: "c1".repeat(16),
     clusterName: "default",
     self: 1 as ReplicaId,
     incarnation: "i",
@@ -133,8 +133,8 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
     handle: missing,
     header: (to) => {
       const id = "0".repeat(32);
-      const { self, epoch } = report();
-      return { clusterId: id, from: self ?? 0, to, incarnation: id, epoch, counter: 0 };
+      const { clusterId, self, epoch } = report();
+      return { clusterId: clusterId ?? "", from: self ?? 0, to, incarnation: id, epoch, counter: 0 };
     },
     refusal: () => null,
     assertPermits(activity) {

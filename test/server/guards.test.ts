@@ -65,7 +65,7 @@ async function assertRefusals(
     const common = ["cache-control", "epoxy-cluster", "epoxy-time", "vary"].map(
       (name) => response.headers[name],
     );
-    assert.deepEqual(common, ["no-store", "0".repeat(32), "7", "Origin"], code);
+    assert.deepEqual(common, ["no-store", "c1".repeat(16), "7", "Origin"], code);
     assert.deepEqual(counted.splice(0), [String(response.statusCode)], `${code} is counted once`);
     repair(request);
   }
