@@ -67,8 +67,8 @@ function successesOf(servers: number, storeMs: number, { idleMs = 0 } = {}): Pro
   });
 }
 
-// Two servers' result swings by a tenth between neighbouring latencies of a very slow store.
-for (const latenciesMs of [[150], [260, 270, 280]])
+// On a very slow store, two servers' result swings by up to a quarter from one latency to the next.
+for (const latenciesMs of [[150], [255, 260, 265, 270, 275, 280, 285]])
   test(`two busy servers serve about as much as one, on a store of ${latenciesMs.join(", ")} ms`, async (t) => {
     const meanOf = async (servers: number) => {
       let sum = 0;
