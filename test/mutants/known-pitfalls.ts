@@ -42,7 +42,7 @@ export const knownPitfalls: readonly Mutant[] = [
     "proposals/recovery/sweep.ts",
     "    void recoverer.recover(id, kind);",
     "",
-    "T15",
+    "proposals/sweep: 63: is recovered by the others",
   ),
   mutant(
     "an undecided proposal restarts in another slot",
