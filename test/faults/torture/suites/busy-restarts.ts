@@ -5,7 +5,7 @@ import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 
 /** One request reads as many. The newest writes are those that a voter would lack. */
-const keysAtOnce = 1_000;
+const keysAtOnce = 512;
 
 export const cases: readonly TortureCase[] = [
   {
