@@ -6,6 +6,8 @@ import type { Run, TortureCase } from "../case.ts";
 
 /** One request reads as many. The newest writes are those that a voter would lack. */
 const keysAtOnce = 512;
+/** The campaign's bound on healing. */
+const readyWithinMs = 15_000;
 
 export const cases: readonly TortureCase[] = [
   {
@@ -56,7 +58,18 @@ async function restart(run: Run, datacenter: number, acknowledged: readonly stri
     keys = acknowledged.toReversed();
     cluster.start(datacenter, "server");
   });
+  const startMs = performance.now();
   await eventually(`dc-${datacenter} is ready`, 40_000, () => api.isReady());
+  const readyMs = Math.round(performance.now() - startMs);
+  run.most("longest time until ready, ms", readyMs);
+  if (readyMs > readyWithinMs) run.violation(`dc-${datacenter} was ready only after ${readyMs} ms`);
+  // Reading every key under this load takes many seconds, which are no part of the healing.
+  await run.fault("all keys are read", [], () => checkKeys(run, datacenter, keys));
+  run.count("restarts");
+}
+
+async function checkKeys(run: Run, datacenter: number, keys: readonly string[]) {
+  const api = run.cluster.api(datacenter);
   for (let at = 0; at < keys.length; at += keysAtOnce) {
     const body = JSON.stringify({ keys: keys.slice(at, at + keysAtOnce), read: "local" });
     const headers = { "content-type": "application/json" };
@@ -67,5 +80,4 @@ async function restart(run: Run, datacenter: number, acknowledged: readonly stri
         `dc-${datacenter} is ready without ${missing.length} acknowledged writes, such as that of ${missing[0].key}`,
       );
   }
-  run.count("restarts");
 }
