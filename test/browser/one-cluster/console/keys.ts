@@ -165,7 +165,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
       "broken",
       '{"key":"import/first","value":"1"}\n{"key":"import/second" "value":"2"}\n',
     );
-    await shown.sees('line 2, column 24: a comma or "}" is missing');
+    await shown.sees("line 2, column 24: comma expected");
     await choose("latin1", Buffer.from('{"key":"import/\xe9","value":""}', "latin1"));
     await shown.sees("line 1, column 16: it is not saved as UTF-8");
     await choose("truncated", gzipSync('{"key":"import/first","value":"1"}').subarray(0, 20));
