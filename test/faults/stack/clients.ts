@@ -18,7 +18,7 @@ const READ_KINDS = [
   ["local snapshot", /snapshot=true/],
   ["bounded read", /maxAgeMs/],
   ["optimistic read", /optimistic/],
-  ["linearizable count", /countOnly=true.*read=linearizable/],
+  ["linearizable count", /read=linearizable.*countOnly=true/],
   ["linearizable list", /\/v1\/kv\?.*read=linearizable/],
   ["local read", /\/v1\/kv\?|read(=|":")local/],
   ["linearizable read", /\/v1\/(kv\/|reads)/],
