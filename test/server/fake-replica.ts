@@ -134,7 +134,14 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
     header: (to) => {
       const id = "0".repeat(32);
       const { clusterId, self, epoch } = report();
-      return { clusterId: clusterId ?? "", from: self ?? 0, to, incarnation: id, epoch, counter: 0 };
+      return {
+        clusterId: clusterId ?? "",
+        from: self ?? 0,
+        to,
+        incarnation: id,
+        epoch,
+        counter: 0,
+      };
     },
     refusal: () => null,
     assertPermits(activity) {
