@@ -9,6 +9,8 @@ export function peerPath(version: number): string {
 
 /** The code of a refusal by a proxy, or by another port, that does not serve the path. */
 export const UNKNOWN_PATH = "unknownPath";
+/** How a proxy refuses a path that it does not pass on. The server has not seen such a message. */
+export const PATH_REFUSALS: readonly number[] = [401, 403, 404, 405];
 
 /**
  * Here a connection is upgraded to a stream of messages, in the latest version that both sides

@@ -21,7 +21,7 @@ import {
 import { sendError } from "../http/errors.ts";
 import { valueFromJson, valueToJson } from "../http/json.ts";
 import type { HttpPeersDeps } from "./client.ts";
-import { UNKNOWN_PATH } from "./paths.ts";
+import { PATH_REFUSALS, UNKNOWN_PATH } from "./paths.ts";
 import { post } from "./post.ts";
 import { explainPeerFailure } from "./reasons.ts";
 
@@ -128,9 +128,7 @@ export async function queryInV1(
   const { code, message, instance } = Object(json?.["error"]) as Record<string, unknown>;
   // Epoxy's errors always have a code. Those of a proxy that forwards only some paths have none.
   const isUnknown =
-    status === 404
-      ? instance === undefined
-      : code === undefined && [401, 403, 405].includes(status);
+    status === 404 ? instance === undefined : code === undefined && PATH_REFUSALS.includes(status);
   if (isUnknown)
     throw new PeerRefused(
       404,

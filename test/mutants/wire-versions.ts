@@ -21,7 +21,7 @@ export const wireVersions: readonly Mutant[] = [
   ),
   mutant(
     "a message that may have arrived is sent again",
-    DELIVER,
+    "server/peers/paths.ts",
     "[401, 403, 404, 405]",
     "[401, 403, 404, 405, 502]",
     "server/peer-versions: gets 502",
