@@ -49,7 +49,7 @@ export function registerLeaseCommands(program: Command): void {
       "how long the lock outlives this process if it is killed (default: 15s)",
     )
     .option("--limit <holders>", "make it a semaphore for this many holders (default: 1)")
-    .option("--ordered", "wait in a queue, and be served in the order of arrival")
+    .option("--ordered", "keep the turn however long it takes (default: it passes on after 1s)")
     .option(
       "--owner <text>",
       "what epoxy lock-status shows (default: HOST:PID with --limit or --ordered, otherwise locked)",

@@ -1,6 +1,6 @@
 /**
- * Finds out whether a waiter's server has gone silent, by watching the same keys at a second one
- * (spec/CLIENT.md step 10).
+ * Finds out whether the server of a `leader` call has gone silent, by watching the same key at a
+ * second one (spec/CLIENT.md step 10).
  */
 
 import { type Backoff, backoffMs } from "../../../lib/retry/backoff.ts";
@@ -12,14 +12,13 @@ import type { Transport } from "../transport/transport.ts";
 import { watch } from "../watch/watch.ts";
 
 export type Standby = {
-  /** Records a change that the waiter's own server has delivered. */
-  onDelivered(change: Pick<Found, "key" | "version">): void;
+  /** Records a change that the observer's own server has delivered. */
+  onDelivered(change: Pick<Found, "version">): void;
   stop(): void;
 };
-type Waiter = {
+type Observer = {
   readonly url: string;
   readonly key: WireBytes;
-  readonly isPrefix: boolean;
   readKey(key: WireBytes, options: ReadKeyOptions): Promise<Found>;
   /**
    * Called at most once, with a linearizable read from another endpoint. The client no longer
@@ -28,23 +27,20 @@ type Waiter = {
   leave(found: Found): void;
 };
 
-/** Servers limit their watchers, so a client with very many waiters must not double its share. */
+/** Servers limit their watchers, so a client with very many observers must not double its share. */
 const standbysMax = 32;
-/** A prefix can have any number of keys. An evicted version costs at most one more read. */
-const versionsMax = 1_000;
 const reconnectBackoff: Backoff = { firstMs: 500, maxMs: 10_000 };
 
 export function startStandby(
   transport: Transport,
-  { url, key, isPrefix, readKey, leave }: Waiter,
+  { url, key, readKey, leave }: Observer,
 ): Standby {
   const { runtime, endpoints, hedging, cluster, closed } = transport;
   const stopping = new AbortController();
   const { signal } = stopping;
-  const versions = new Map<string, number>();
-  const onDelivered: Standby["onDelivered"] = ({ key, version }) => {
-    if (versions.size >= versionsMax) versions.clear();
-    versions.set(JSON.stringify(key), version);
+  let delivered = 0;
+  const onDelivered: Standby["onDelivered"] = ({ version }) => {
+    delivered = version;
   };
 
   async function watchAt(other: string): Promise<void> {
@@ -54,13 +50,9 @@ export function startStandby(
       maxAttempts: 1,
       endpoints: { ...pinnedTo(endpoints, other), report() {} },
     };
-    for await (const { data } of watch(there, {
-      ...(isPrefix ? { prefix: key } : { key }),
-      gapFirst: true,
-      signal,
-    })) {
-      if (data !== null && data.version <= (versions.get(JSON.stringify(data.key)) ?? 0)) continue;
-      const found = await readKey(data?.key ?? key, { signal });
+    for await (const { data } of watch(there, { key, gapFirst: true, signal })) {
+      if (data !== null && data.version <= delivered) continue;
+      const found = await readKey(key, { signal });
       onDelivered(found);
       if (found.endpoint === url || hedging.isShedding(url)) continue;
       if (endpoints.order()[0] === url) endpoints.moveTo(found.endpoint);
@@ -76,7 +68,7 @@ export function startStandby(
       // The standby must not be the request that pins the client to a cluster.
       if (other !== undefined && cluster.isKnown() && hedging.standbys.size < standbysMax) {
         hedging.standbys.add(signal);
-        // The waiter does not depend on it: its own watch reports errors, and times out without
+        // The observer does not depend on it: its own watch reports errors, and times out without
         // progress.
         await watchAt(other).catch(() => failures++);
         hedging.standbys.delete(signal);

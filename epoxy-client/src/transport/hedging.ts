@@ -33,7 +33,7 @@ export type Hedging = {
   onHedgeFailed(url: string): void;
   onShed(url: string): void;
   isShedding(url: string): boolean;
-  /** The open standby watches of waiters. */
+  /** The open standby watches of `leader` calls. */
   readonly standbys: Set<AbortSignal>;
 };
 
@@ -76,6 +76,7 @@ export function hedgeKindOf<T>(
   maxAttempts: number,
 ): HedgeKind | null {
   const { hedge, effect } = what;
+  if (what.isLongPoll === true) return null;
   // An endpoint of another cluster could win, and pin the client to that cluster.
   if (!cluster.isKnown() || (what.body?.length ?? 0) > bodyBytesMax) return null;
   if (mayReconnect) {

@@ -143,6 +143,7 @@ function httpRequestOf(base: string, outgoing: EndpointRequest) {
     signal,
     cancellation,
     needsNewConnection: outgoing.needsNewConnection,
+    isLongPoll: outgoing.isLongPoll,
   };
 }
 
