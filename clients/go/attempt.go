@@ -176,6 +176,8 @@ var unavailable = []string{
 	"noQuorum", "notReady", "reconfiguring", "coordinatorUnreachable", "storageFull",
 }
 
+const olderServer = "olderServer" // the reason of a server that does not have the queue of locks
+
 // classify implements the table of step 3 for a status other than 200.
 func classify(e *endpoint, res *http.Response, data []byte) *Error {
 	status := res.StatusCode
@@ -184,8 +186,8 @@ func classify(e *endpoint, res *http.Response, data []byte) *Error {
 	}
 	var body struct {
 		Error struct {
-			Code, Message, Reason string
-			ShouldRetry           *bool
+			Code, Message, Reason, Path, UnknownField string
+			ShouldRetry                               *bool
 		}
 	}
 	json.Unmarshal(data, &body) // a proxy's page has no code
@@ -197,6 +199,9 @@ func classify(e *endpoint, res *http.Response, data []byte) *Error {
 		Status:  status, Endpoint: e.url, retryAfter: time.Duration(seconds) * time.Second,
 	}
 	switch {
+	case given.Path == "/v1/locks", given.UnknownField != "" && strings.HasSuffix(res.Request.URL.Path, "/acquire"):
+		failure.Reason, failure.retry = olderServer, true
+		failure.Message = "locks need servers newer than 0.7.0: upgrade the servers before the clients"
 	case (status == 503 || status == 507) && slices.Contains(unavailable, given.Code), status == 421,
 		status == 404 && given.Code != "notFound" && given.Code != "leaseNotFound":
 		failure.retry, failure.demote = true, true

@@ -324,7 +324,7 @@ func TestNoLeaks(t *testing.T) {
 	c := connect(t, patient, p.URL)
 	must(c.Get(ctx, key))
 	lock := must(c.Lock(ctx, key, WithTTL(time.Hour)))
-	fails(t, errOf(c.Lock(withCancelAfter(ctx, p, "/v1/watch", 1), key)), "held", context.Canceled)
+	fails(t, errOf(c.Lock(withCancelAfter(ctx, p, "/acquire", 1), key)), "held", context.Canceled)
 	_, stop := open(t, c, key)
 	stop()
 	must(0, lock.Unlock(ctx))

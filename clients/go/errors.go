@@ -8,7 +8,7 @@ import (
 )
 
 // The error of every call matches exactly one of these two with [errors.Is], except for the
-// [ErrLost] of [Lock.Unlock].
+// [ErrLost] of [Lock.Unlock], and the caller's own error in [Client.Update].
 var (
 	// ErrNothingHappened means that this call changed nothing, and never will.
 	ErrNothingHappened = errors.New("epoxy: nothing happened")
@@ -29,7 +29,8 @@ var (
 // call. A call that has used up [Config.Timeout] wraps [context.DeadlineExceeded] too.
 type Error struct {
 	// Code is one of spec/ERRORS.md, or else unreachable, connectionLost, timeout, aborted, closed,
-	// held, notACounter, tokenUnavailable, foreignAnswer, or http and a proxy's status (http502).
+	// held, limitMismatch, notACounter, tokenUnavailable, foreignAnswer, or http and a proxy's status
+	// (http502).
 	Code     string
 	Reason   string // refines some codes, as leaseLimit does for overloaded
 	Message  string

@@ -3,6 +3,7 @@ package epoxy
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -74,7 +75,7 @@ func TestLeaseLoss(t *testing.T) {
 func TestLateGrantIsRenewedFirst(t *testing.T) {
 	ctx, _, key := setUp(t)
 	p := newProxy(t)
-	p.script("/v1/leases", func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+	p.script("/v1/locks", func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
 		time.Sleep(2 * time.Second)
 		loseResponse(w, r, forward)
 	})
@@ -101,37 +102,6 @@ func TestLockExcludes(t *testing.T) {
 	})()
 	c.Close()
 	equal(t, p.liveLeases(), 0)
-}
-
-// waiting counts the calls that wait for a lock, with or without a turn.
-func waiting(c *Client) (n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, w := range c.waiters {
-		n += len(w)
-	}
-	return n
-}
-
-func TestWaitersOfOneClientTakeTurns(t *testing.T) {
-	ctx, direct, name := setUp(t)
-	holder := must(direct.Lock(ctx, name, long))
-	p := newProxy(t)
-	c := connect(t, patient, p.URL)
-	const n = 20
-	wait := spawn(n, func(int) { must(0, must(c.Lock(ctx, name, long)).Unlock(ctx)) })
-	until(func() bool { return waiting(c) == n })
-
-	impatient, cancel := context.WithCancel(ctx)
-	go func() { until(func() bool { return waiting(c) > n }); cancel() }()
-	fails(t, errOf(c.Lock(impatient, name, long)), "held", context.Canceled, ErrNothingHappened)
-	fails(t, errOf(c.Lock(ctx, name, long, WithoutWaiting())), "held")
-
-	must(0, holder.Unlock(ctx))
-	wait()
-	// Each waiter has lost one attempt and won one. Racing, they would need about n²/2.
-	equal(t, len(p.requests("/v1/leases")) <= 3*n, true)
-	equal(t, len(c.waiters), 0)
 }
 
 func TestCloseLetsTheHolderStop(t *testing.T) {
@@ -169,7 +139,7 @@ func TestElection(t *testing.T) {
 	campaign, cancel := context.WithCancel(ctx)
 	leader := must(c.Elect(campaign, name, "paris", long))
 	cancel()
-	equal(t, len(p.requests("/v1/leases")), 1)
+	equal(t, len(p.requests("")), 1)
 	equal(t, must(direct.Leader(ctx, name)).Value, "paris")
 	fails(t, errOf(c.Lock(ctx, name, long, WithoutWaiting())), "held", ErrHeld, ErrNothingHappened)
 	equal(t, leader.Err(), nil)
@@ -252,8 +222,7 @@ func TestLockWaitsForSemaphore(t *testing.T) {
 
 	p := newProxy(t)
 	go func() {
-		// The second attempt to clear the marker follows the gap, so the watch is open.
-		until(func() bool { return len(p.requests("/v1/proposals")) >= 2 })
+		until(func() bool { return len(p.requests("/acquire")) > 0 })
 		must(0, slot.Revoke(context.Background()))
 	}()
 	lock := must(connect(t, patient, p.URL).Lock(ctx, name, long))
@@ -268,7 +237,7 @@ func TestLockSettlesUnknownGrant(t *testing.T) {
 	ctx, _, name := setUp(t)
 	p := newProxy(t)
 	// The second response ends the call, so that the waiter itself must repeat the grant.
-	p.script("/v1/leases", loseResponse, respond(504, `"code":"outcomeUnknown","shouldRetry":false`))
+	p.script("/v1/locks", loseResponse, respond(504, `"code":"outcomeUnknown","shouldRetry":false`))
 	must(connect(t, patient, p.URL).Lock(ctx, name, long))
 	equal(t, p.liveLeases(), 1)
 }
@@ -280,7 +249,7 @@ func TestCancelledAcquisitionHoldsNothing(t *testing.T) {
 		c := connect(t, patient, p.URL)
 		acquiring, cancel := context.WithCancel(ctx)
 		late := make(chan func(), 1)
-		p.script("/v1/leases", func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		p.script("/v1/locks", func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
 			detached := r.Clone(ctx)
 			deliver := func() { forward(httptest.NewRecorder(), detached) }
 			if isExecuted {
@@ -307,33 +276,84 @@ func TestWaiterOutlastsOutage(t *testing.T) {
 	go func() {
 		// A new idempotency key shows that a whole call has timed out.
 		until(func() bool {
-			sent := p.requests("/v1/leases")
+			sent := p.requests("/v1/locks")
 			const key = "Idempotency-Key"
 			return len(sent) > 1 && sent[0].header.Get(key) != sent[len(sent)-1].header.Get(key)
 		})
 		p.set(pass)
-		until(func() bool { return len(p.requests("/v1/watch")) > 0 })
+		until(func() bool { return len(p.requests("/acquire")) > 0 })
 		must(0, holder.Unlock(context.Background()))
 	}()
 	lock := must(connect(t, Config{Timeout: 3 * time.Second}, p.URL).Lock(ctx, name, long))
 	equal(t, lock.Token > holder.Token, true)
 }
 
-func TestWaiterWithRefusedWatch(t *testing.T) {
-	ctx, direct, name := setUp(t)
-	holder := must(direct.Lock(ctx, name, long))
+// passes says whether a transaction with a holder's check applies.
+func passes(c *Client, lock *Lock) bool {
+	return must(c.Txn(context.Background(), []Check{lock.Check()}, []Op{OpGet("any")})).OK
+}
+
+func TestCheckPassesOnlyForThePresentHolder(t *testing.T) {
+	ctx, c, name := setUp(t)
+	first := must(c.Lock(ctx, name, long))
+	equal(t, passes(c, first), true)
+	must(0, first.Unlock(ctx))
+	equal(t, passes(c, first), false)
+	second := must(c.Lock(ctx, name, long))
+	equal(t, []bool{passes(c, first), passes(c, second)}, []bool{false, true})
+}
+
+func TestCheckPassesAfterARestore(t *testing.T) {
+	ctx, _, name := setUp(t)
 	p := newProxy(t)
-	p.set(func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
-		if r.URL.Path != "/v1/watch" {
-			forward(w, r)
-			return
-		}
-		if len(p.requests("/v1/watch")) == 2 {
-			must(0, holder.Unlock(ctx))
-		}
-		respond(429, `"code":"overloaded"`)(w, r, nil)
+	p.script("/v1/locks", func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		recorded := httptest.NewRecorder()
+		forward(recorded, r)
+		io.WriteString(w, strings.Replace(recorded.Body.String(), `"tokenBase":0`, `"tokenBase":5000`, 1))
 	})
-	// With this timeout, the watch does not give up during the test.
-	must(connect(t, Config{Timeout: time.Hour}, p.URL).Lock(ctx, name, long))
-	equal(t, len(p.requests("/v1/watch")), 2)
+	c := connect(t, patient, p.URL)
+	lock := must(c.Lock(ctx, name, long))
+	equal(t, []bool{lock.Token > 5000, passes(c, lock)}, []bool{true, true})
+}
+
+func TestCheckOfASlotIgnoresTheOtherSlots(t *testing.T) {
+	ctx, c, name := setUp(t)
+	staying, leaving := must(c.Lock(ctx, name, long, WithLimit(2))), must(c.Lock(ctx, name, long, WithLimit(2)))
+	must(0, leaving.Unlock(ctx))
+	successor := must(c.Lock(ctx, name, long, WithLimit(2)))
+	equal(t, successor.Slot(), leaving.Slot())
+	equal(t, []bool{passes(c, staying), passes(c, leaving), passes(c, successor)}, []bool{true, false, true})
+}
+
+func TestSemaphoreGivesEachSlotToOneHolder(t *testing.T) {
+	ctx, c, name := setUp(t)
+	var holders [3]atomic.Int64
+	spawn(9, func(i int) {
+		for range 3 {
+			lock := must(c.Lock(ctx, name, [][]Option{{long, WithLimit(3)}, {long, WithLimit(3), Ordered()}}[i%2]...))
+			if holders[lock.Slot()].Add(1) != 1 || !passes(c, lock) {
+				t.Error("a slot has two holders")
+			}
+			holders[lock.Slot()].Add(-1)
+			must(0, lock.Unlock(ctx))
+		}
+	})()
+	equal(t, must(collect(c.List(ctx, name+"/"))), []string(nil))
+}
+
+func TestFullSemaphoreRefuses(t *testing.T) {
+	ctx, c, name := setUp(t)
+	for range 2 {
+		must(c.Lock(ctx, name, long, WithLimit(2), WithoutWaiting()))
+	}
+	fails(t, errOf(c.Lock(ctx, name, long, WithLimit(2), WithoutWaiting())), "held", ErrHeld, ErrNothingHappened)
+	fails(t, errOf(c.Lock(ctx, name, long, WithLimit(3))), "limitMismatch", ErrNothingHappened)
+}
+
+func TestDeletedSlotEndsOnlyItsHolder(t *testing.T) {
+	ctx, c, name := setUp(t)
+	kept, deleted := must(c.Lock(ctx, name, long, WithLimit(2))), must(c.Lock(ctx, name, long, WithLimit(2)))
+	must(c.Delete(ctx, slotKey(name, deleted.Slot())))
+	endsWith(t, deleted.Lease, ErrLost)
+	equal(t, kept.Unlock(ctx), nil)
 }

@@ -137,7 +137,7 @@ func newProxy(t *testing.T) *proxy {
 	upstream.ErrorLog = quiet
 	upstream.Transport = &http.Transport{DisableKeepAlives: true}
 	upstream.ModifyResponse = func(res *http.Response) error {
-		if res.Request.URL.Path == "/v1/leases" && res.StatusCode == 200 {
+		if path := res.Request.URL.Path; (path == "/v1/leases" || path == "/v1/locks") && res.StatusCode == 200 {
 			data, err := io.ReadAll(res.Body)
 			res.Body = io.NopCloser(bytes.NewReader(data))
 			var granted response

@@ -7,13 +7,14 @@ import (
 	"strings"
 )
 
-// Other clients' semaphores keep a marker in the lock's key, and their holders in slots below it
+// A semaphore keeps a marker in the lock's key, and its holders in slots below it
 // (spec/LEASES.md steps 18 to 20).
 const (
 	markerPrefix = "epoxy-semaphore:"
-	slotPrefix   = "/.lock/slot/"
 	slotsMax     = 500
 )
+
+func slotKey(name string, slot int) string { return fmt.Sprintf("%s/.lock/slot/%03d", name, slot) }
 
 // markerLimit returns the limit of a semaphore, or 0 if the value is no marker.
 func markerLimit(value string) int {
@@ -26,11 +27,11 @@ func markerLimit(value string) int {
 }
 
 // clearMarker deletes the marker of a semaphore whose last holder has died. It returns false while
-// the semaphore has a holder (step 14).
+// the semaphore has a holder (step 16).
 func (c *Client) clearMarker(ctx context.Context, name string, limit int) (bool, error) {
 	checks := []Check{{name, HasValue(markerPrefix + strconv.Itoa(limit))}}
 	for slot := range limit {
-		checks = append(checks, Check{fmt.Sprintf("%s%s%03d", name, slotPrefix, slot), IsAbsent()})
+		checks = append(checks, Check{slotKey(name, slot), IsAbsent()})
 	}
 	result, err := c.Txn(ctx, checks, []Op{OpDelete(name)})
 	if err != nil {

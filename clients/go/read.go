@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"time"
 )
 
 // Entry is the state of a key.
@@ -47,23 +48,35 @@ func (c *Client) read(ctx context.Context, key string, o *options, oneRound bool
 // a read of its own, by default a linearizable one. It takes [WithPageSize], and [WithRead] or
 // [WithMaxAge].
 func (c *Client) List(ctx context.Context, prefix string, opts ...Option) iter.Seq2[Entry, error] {
+	o, err := parseOptions("List", opts, "WithRead", "WithMaxAge", "WithPageSize")
+	if err != nil {
+		return func(yield func(Entry, error) bool) { yield(Entry{}, err) }
+	}
+	return c.list(ctx, prefix, o, time.Time{})
+}
+
+// list reads pages that have every write from before newerThan, unless that is zero.
+func (c *Client) list(
+	ctx context.Context, prefix string, o *options, newerThan time.Time,
+) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		o, err := parseOptions("List", opts, "WithRead", "WithMaxAge", "WithPageSize")
-		if err != nil {
-			yield(Entry{}, err)
-			return
-		}
 		path := fmt.Sprintf("/v1/kv?prefix=%s&limit=%d", escape(prefix), o.pageSize)
 		if o.has("WithMaxAge") {
 			path += fmt.Sprint("&maxAgeMs=", o.maxAge.Milliseconds())
-		} else {
+		} else if newerThan.IsZero() {
 			path += "&read=" + string(cmp.Or(o.read, Linearizable))
 		}
 		for cursor := ""; ; {
-			page, err := c.call(ctx, &request{
-				path: path + cursor, mayBeStale: o.has("WithMaxAge"),
-				isValid: func(res *response) bool { return res.Entries != nil },
-			})
+			r := &request{path: path + cursor, mayBeStale: o.has("WithMaxAge"),
+				isValid: func(res *response) bool { return res.Entries != nil }}
+			if !newerThan.IsZero() {
+				// Each retry allows a greater age, which a server that refuses linearizable reads can soon meet.
+				r.refresh = func() {
+					age := min(time.Since(newerThan), time.Hour) / 100 * 98
+					r.path = fmt.Sprint(path, cursor, "&maxAgeMs=", age.Milliseconds())
+				}
+			}
+			page, err := c.call(ctx, r)
 			if err != nil {
 				yield(Entry{}, err)
 				return

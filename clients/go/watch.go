@@ -21,6 +21,8 @@ const (
 	Delete EventType = "delete"
 	// Gap reports that changes may be missing. Catch up with a linearizable read or list.
 	Gap EventType = "gap"
+
+	progressEvent EventType = "progress"
 )
 
 // Event is an event of a watch. The entry is the key's new state, and is empty for a [Gap].
@@ -34,7 +36,23 @@ const (
 	stallTimeout = 5 * time.Second // step 9
 	lineBytesMax = 16 << 20
 	gapFirst     = "0:0-0" // no datacenter has this position
+	watchPath    = "/v1/watch?progress=true&"
+	// The allowance for clock drift grows while a stream is open, so a cache reopens its own.
+	reopenAfter = 30 * time.Second
 )
+
+// progress is a progress event. The server sent it OpenMs after it had opened the stream, and so no
+// sooner than that after the request.
+type progress struct {
+	AgeMs, OpenMs int64
+	requested     time.Time
+}
+
+// age returns the event's age at present, with its time in transit and a clock drift of 2 %.
+func (p progress) age() time.Duration {
+	const ms = time.Millisecond
+	return (elapsed(p.requested)+time.Duration(p.AgeMs)*ms)/100*102 - time.Duration(p.OpenMs)*ms
+}
 
 // Watch iterates over the changes of a key. Its stream opens when the loop starts, and closes when
 // the loop ends. It resumes after a lost connection, and yields a [Gap] after a failover.
@@ -43,22 +61,16 @@ const (
 // It ends only with an error: when the context ends, the client is closed, a server refuses it, or
 // no endpoint has responded for a minute (without a position yet, for [Config.Timeout]).
 func (c *Client) Watch(ctx context.Context, key string, opts ...Option) iter.Seq2[Event, error] {
-	return c.watch(ctx, key, false, opts...)
-}
-
-func (c *Client) watch(
-	ctx context.Context, key string, isWaiter bool, opts ...Option,
-) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		o, err := parseOptions("Watch", opts, "WithPrefix", "WithAfter", "WithGapFirst")
 		if err != nil {
 			yield(Event{}, err)
 			return
 		}
-		w := watcher{client: c, path: "/v1/watch?progress=true&key=", after: o.after,
-			isWaiter: isWaiter, yield: yield}
+		w := watcher{client: c, path: watchPath + "key=", after: o.after,
+			yield: yield}
 		if o.has("WithPrefix") {
-			w.path = "/v1/watch?progress=true&prefix="
+			w.path = watchPath + "prefix="
 		}
 		w.path += escape(key)
 		if w.after == "" && o.has("WithGapFirst") {
@@ -75,13 +87,18 @@ func (c *Client) watch(
 type watcher struct {
 	client      *Client
 	path, after string
-	isWaiter    bool
+	isCache     bool // it also gets progress events and new positions
 	yield       func(Event, error) bool
 
+	progress     progress // the last one
+	last         *Error   // why the last stream failed, until an event arrives
 	failures     int
 	advancedAt   time.Time // of the last progress event or new id
 	failingSince time.Time // zero while events arrive, including heartbeats
 }
+
+// reopen is why a healthy stream ends.
+var reopen = new(Error)
 
 // run reconnects and fails over (step 9). It returns nil if the caller has left the loop.
 func (w *watcher) run(ctx context.Context) *Error {
@@ -93,17 +110,17 @@ func (w *watcher) run(ctx context.Context) *Error {
 			w.advancedAt = time.Now()
 		}
 		failure := w.stream(ctx, at)
+		if ctx.Err() == nil && failure != nil && failure != reopen {
+			w.last = failure
+		}
 		if w.failingSince.IsZero() {
 			w.failingSince = time.Now()
 		}
 		switch {
 		case failure == nil:
 			return nil
-		case ctx.Err() != nil:
+		case ctx.Err() != nil, failure == reopen:
 			continue
-		case failure.Status == 429 && w.isWaiter && !w.yield(Event{Type: Gap}, nil):
-			// At the limit on watchers, a waiter finds the release by the read that follows a gap.
-			return nil
 		case !failure.retry, w.hasPosition() && time.Since(w.failingSince) > time.Minute:
 			return failure
 		case !w.hasPosition():
@@ -167,6 +184,7 @@ func (w *watcher) stream(outer context.Context, at *endpoint) *Error {
 	if w.after != "" {
 		path += "&after=" + escape(w.after)
 	}
+	requested := time.Now()
 	res, failure := w.client.open(ctx, at, path, http.Header{"Accept": {"text/event-stream"}}, nil)
 	if failure != nil {
 		return failure
@@ -199,18 +217,24 @@ func (w *watcher) stream(outer context.Context, at *endpoint) *Error {
 			}
 			event.Entry = changed.entry()
 		}
-		isForCaller := event.Type == Put || event.Type == Delete || event.Type == Gap
-		if isForCaller {
-			stall.Stop() // a slow caller is no reason to fail over
-			if !w.yield(event, nil) {
-				return nil
+		if event.Type == progressEvent {
+			if w.progress = (progress{requested: requested}); json.Unmarshal([]byte(data), &w.progress) != nil {
+				return foreignAnswer(at, res.StatusCode)
 			}
 		}
-		if isForCaller || event.Type == "progress" || event.ID != w.after {
-			w.failures = 0
+		w.last, w.failingSince = nil, time.Time{}
+		isForCaller := event.Type == Put || event.Type == Delete || event.Type == Gap
+		if isForCaller || event.Type == progressEvent || event.ID != w.after {
+			stall.Stop() // a slow caller is no reason to fail over
+			if (isForCaller || w.isCache) && !w.yield(event, nil) {
+				return nil
+			}
+			w.after, w.failures = event.ID, 0
 			advance()
 		}
-		w.after, w.failingSince = event.ID, time.Time{}
+		if w.isCache && event.Type == progressEvent && elapsed(requested) > reopenAfter {
+			return reopen
+		}
 	}
 	return networkError(ctx, at, context.Cause(ctx), true)
 }

@@ -102,7 +102,7 @@ func (c *Client) propose(ctx context.Context, command object, o *options) (wireR
 	ops, _ := command["commands"].([]object)
 	res, err := c.call(ctx, &request{
 		path: "/v1/proposals", body: object{"commands": []object{command}},
-		isWrite: true, needsKey: true, idempotencyKey: o.idempotencyKey,
+		isWrite: true, needsKey: true, idempotencyKey: o.idempotencyKey, isUrgent: o.isUrgent,
 		isValid: func(res *response) bool {
 			return len(res.Results) == 1 &&
 				(res.Results[0].Error != "" || res.Results[0].OK && len(res.Results[0].Results) == len(ops))
