@@ -60,6 +60,7 @@ function writesOf(key, value, lease) {
     ["POST", "/v1/joined", { requests: [joined] }],
     ["POST", "/v1/leases", { ttlMs: 60_000, firstWrite: { key, value } }],
     ["POST", `/v1/leases/${lease}/acquire`, { key: `${key}-lock`, value }],
+    ["POST", "/v1/locks", { ttlMs: 60_000, key: `${key}-other-lock`, value }],
   ];
 }
 
@@ -85,7 +86,7 @@ test("every way to write is counted for its token, and so is each request", asyn
     assert.ok((await bytesOf(request)) > 0, request[1]);
   assert.equal(await bytesOf(["GET", "/v1/kv"]), 0);
   await send("GET", "/v1/kv", undefined, { authorization: "Bearer an-unknown-secret-token" });
-  assert.deepEqual(await series("requests"), { shop: 13, "write token": 0 });
+  assert.deepEqual(await series("requests"), { shop: 14, "write token": 0 });
 });
 
 test("a failed condition counts with the value that it returns, also without tokens", async (t) => {
@@ -267,6 +268,27 @@ test("at its limit, a waiter that has its place still gets the lock", async (t) 
   await send("DELETE", `/v1/leases/${holder}`);
   assert.equal(await acquire(waiter), true);
 });
+
+test("at its limit, a token is refused a lease by a single attempt at a held lock", async (t) => {
+  const { send, exhaust } = await limited(t);
+  const attempt = () =>
+    send("POST", "/v1/locks", { ttlMs: 60_000, key: "a", value: "", waitMs: 0 });
+  await attempt();
+  await exhaust();
+  assertLimited(await attempt());
+});
+
+for (const limit of [1, 2])
+  test(`at its limit, a token retries a lock of ${limit} with a large owner`, async (t) => {
+    const { send, exhaust } = await limited(t);
+    const body = { ttlMs: 60_000, key: "a", value: text(2_000), limit };
+    const lock = async () =>
+      (await send("POST", "/v1/locks", body, { "idempotency-key": "a lock" })).json();
+    const { id } = await lock();
+    await exhaust();
+    const again = await lock();
+    assert.deepEqual([again.id, again.ok], [id, true]);
+  });
 
 test("results are reserved before they exist, and a refusal leaves no debt", async (t) => {
   const { connect, send } = await limited(t);
