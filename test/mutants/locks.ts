@@ -1,114 +1,192 @@
-/** Bugs in the queue that the servers keep, and in the hand-over (spec/LEASES.md 23a to 24a). */
+/** Bugs in the queue of locks, and in the hand-over (spec/LEASES.md steps 18 to 24a). */
 import { type Mutant, mutant } from "./mutant.ts";
 
-const HAND_OVER = "server/locks/hand-over.ts";
-const ACQUIRE = "server/locks/acquire.ts";
-const by = (pattern: string) => `client/lock-route: ${pattern}`;
+const KEYS = "server/locks/keys.ts";
+const QUEUE = "server/locks/queue.ts";
+const STEPS = "server/locks/steps.ts";
+const CALL = "server/locks/call.ts";
+const RELEASE = "server/locks/release.ts";
+const ROUTES = "server/routes/locks.ts";
+const lock = (name: string, file: string, from: string, to: string, test: string) =>
+  mutant(`locks: ${name}`, file, from, to, `server/locks: ${test}`);
 
 export const locks: readonly Mutant[] = [
-  mutant(
+  lock(
+    "a lock is taken without a check of its key",
+    KEYS,
+    "return txn([from], ",
+    "return txn([], ",
+    "by .* does not rest on the view",
+  ),
+  lock(
+    "a slot is taken without a check of the marker",
+    KEYS,
+    "[isOneOf(name, null, value), isOneOf(slot, null)]",
+    "[isOneOf(slot, null)]",
+    "by .* does not rest on the view",
+  ),
+  lock(
+    "a slot is taken although it is held",
+    KEYS,
+    "[isOneOf(name, null, value), isOneOf(slot, null)]",
+    "[isOneOf(name, null, value)]",
+    "from a full semaphore",
+  ),
+  lock("a marker is cleared while a slot is held", KEYS, ", ...free]", "]", "loses its marker"),
+  lock(
+    "a marker is cleared for a token that may not write it",
+    RELEASE,
+    '&& hasPermission(permissions, "write", keys.nameOf(key))',
+    "",
+    "keeps its marker",
+  ),
+  lock(
+    "a retry takes its token from the recorded results",
+    CALL,
+    "if (lease === drawn) return",
+    "if (true) return",
+    "takes no token",
+  ),
+  lock(
+    "a slot's value is not checked",
+    ROUTES,
+    "if (limit > 1) json.presentValueFromJson(",
+    "if (false) json.presentValueFromJson(",
+    "that is wrong is refused",
+  ),
+  lock(
+    "a forged entry is believed",
+    KEYS,
+    'typeof untilMs !== "number" ||',
+    "",
+    "that is no entry",
+  ),
+  lock(
+    "a lease from before a restore gets a token",
+    ROUTES,
+    "throw leaseEndedError();",
+    ";",
+    "before a restore",
+  ),
+  lock(
+    "a refusal follows a write",
+    ROUTES,
+    "|| !call.state.hasProposed) throw error;",
+    "|| true) throw error;",
+    "never followed by a refusal",
+  ),
+  lock(
+    "a call takes a free lock past a waiter",
+    STEPS,
+    "limit === 1 || each.limit !== limit",
+    "each.limit !== limit",
+    "keeps a free lock",
+  ),
+  lock(
+    "a call takes a slot past a waiter for the lock",
+    STEPS,
+    "limit === 1 || each.limit !== limit",
+    "limit === 1",
+    "gives no free slot",
+  ),
+  lock(
+    "a call skips the queue without checking its tail",
+    STEPS,
+    "keys.NAME_BYTES_MAX ? [] : [tailAt(0)]",
+    "keys.NAME_BYTES_MAX ? [] : []",
+    "is not skipped",
+  ),
+  lock(
+    "an ordered ticket rests on the clock",
+    STEPS,
+    "wanted.ordered && !hasTried",
+    "false",
+    "puts an ordered call behind",
+  ),
+  lock(
+    "an ordered waiter is passed",
+    QUEUE,
+    "keptBy ? waiters.indexOf(keptBy) : late",
+    "late",
+    "never passes an ordered",
+  ),
+  lock(
+    "the wait for an ordered waiter counts against the next",
+    QUEUE,
+    "if (turn && keptBy) turn.keptBy = keptBy;",
+    "",
+    "starts the next turn",
+  ),
+  lock(
+    "a dead waiter keeps a slot of a busy semaphore",
+    QUEUE,
+    "&& turn.head !== head.lease",
+    "",
+    "passes a dead waiter",
+  ),
+  lock(
+    "a caller that has given up keeps its turn",
+    QUEUE,
+    "untilMs >= wallMs &&",
+    "",
+    "has given up",
+  ),
+  lock("a view outlives a purge", QUEUE, "mustRead ||= anew;", "", "has been purged"),
+  lock(
+    "one entry admits any number of requests",
+    CALL,
+    "&& !queue.isWaiting(lease)",
+    "",
+    "if its lease has another one",
+  ),
+  lock(
     "a hand-over does not check the holder's version",
-    HAND_OVER,
-    "hasVersion(name, lock.version), ",
-    "",
-    by("does not overwrite a holder"),
+    KEYS,
+    "return txn([from], ",
+    'return txn(from.expect.kind === "version" ? [] : [from], ',
+    "does not overwrite a holder",
   ),
-  mutant(
+  lock(
     "a hand-over does not check the waiter's entry",
-    HAND_OVER,
-    ", hasVersion(entry.key, entry.version)",
-    "",
-    by("entry was deleted"),
+    RELEASE,
+    "owner }, [head],",
+    "owner }, [],",
+    "entry was deleted",
   ),
-  mutant(
-    "a hand-over needs no proof",
-    HAND_OVER,
-    "|| !isProven(deps, name, entry)",
+  lock(
+    "a hand-over goes to a caller that is leaving",
+    RELEASE,
+    "+ MARGIN_MS",
     "",
-    by("never goes to a token"),
+    "does not go to a waiter that",
   ),
-  mutant(
+  lock(
     "a proof does not cover the lease",
-    HAND_OVER,
-    "proofsFor(deps: Deps, name: Key, lease: LeaseId, value: Uint8Array): string[] {",
-    'proofsFor(deps: Deps, name: Key, _: LeaseId, value: Uint8Array): string[] { const lease = "";',
-    by("never goes to a token"),
+    RELEASE,
+    "owner: Uint8Array): string[] {",
+    'owner: Uint8Array): string[] { lease = "";',
+    "never goes to a token",
   ),
-  mutant(
-    "a proof does not cover the value",
-    HAND_OVER,
-    ".update(value)",
-    "",
-    by("never goes to a token"),
-  ),
-  mutant(
+  lock("a proof does not cover the value", RELEASE, ".update(owner)", "", "never goes to a token"),
+  lock(
     "a proof needs no secret",
-    HAND_OVER,
+    RELEASE,
     "&& !deps.tokens.now().some(isConfined)",
     "",
-    by("without a peer secret"),
+    "without a peer secret",
   ),
-  mutant(
-    "a hand-over passes an entry without a ticket",
-    HAND_OVER,
-    "&& others.every(({ ticket }) => ticket !== undefined)",
-    "",
-    by("lacks its ticket"),
-  ),
-  mutant(
-    "a release never frees the key for plain waiters",
-    HAND_OVER,
-    "|| lock.version % FREE_EVERY === 0",
-    "",
-    by("every sixteenth"),
-  ),
-  mutant(
+  lock(
     "a refused hand-over prevents the release",
     "proposals/leases/leases.ts",
     "if (before === null || !isFull) throw error;",
     "throw error;",
-    by("a full store"),
+    "a full store",
   ),
   mutant(
-    "an election is handed over",
-    "epoxy-client/src/locks/acquire-shared.ts",
-    'mode.limit === 1 && kind === "lock"',
-    "mode.limit === 1",
-    by("never makes a candidate"),
-  ),
-  mutant(
-    "the route serves a waiter that is not the head",
-    ACQUIRE,
-    "|| queue.waiting.some(isAhead)",
-    "",
-    by("overtake a waiter"),
-  ),
-  mutant(
-    "the route skips a queue that has waiters",
-    ACQUIRE,
-    "&& queue.waiting.length === 0",
-    "",
-    by("overtake a waiter"),
-  ),
-  mutant(
-    "the route acquires a broken lock again",
-    ACQUIRE,
-    "if (entries.some((entry) => entry.record.served === true)) placeLost();",
-    "",
-    by("broken lock again"),
-  ),
-  mutant(
-    "an entry without a ticket blocks the queue while its lease lives",
-    ACQUIRE,
-    "if (lock.lease === lease) return lock;",
-    "if (lock.lease === lease || call.isLate()) return lock;",
-    by("stays without a ticket"),
-  ),
-  mutant(
-    "the route gives a token to a lease from before a restore",
-    "server/routes/locks.ts",
-    "if (!replica.report().clusterId?.startsWith(lease.slice(0, CLUSTER_DIGITS))) placeLost();",
-    "",
-    by("before a restore"),
+    "locks: an election is handed over",
+    "epoxy-client/src/locks/acquire.ts",
+    'ordered && kind === "lock"',
+    "ordered",
+    "client/lock-route: never makes a candidate",
   ),
 ];
