@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { fromWire, percentEncode, toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { fromWire, percentEncode, text, toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/core/errors.ts";
 import { createReservations } from "../../epoxy-client/src/locks/reservations.ts";
 import { parseEvents } from "../../epoxy-client/src/watch/events.ts";
@@ -461,4 +461,14 @@ test("the read and the write of a reservation share one timeout", async (t) => {
     [9_950, 1_950],
     "the write gets what the read has left",
   );
+});
+
+test("text returns every form of UTF-8 as a string", () => {
+  const forms = ["é", new Uint8Array([0xc3, 0xa9]), { base64: "w6k=" }];
+  assert.deepEqual(forms.map(text), ["é", "é", "é"]);
+});
+
+test("text throws for other bytes, and for an absent value", () => {
+  assert.throws(() => text({ base64: "/w==" }), { name: "TypeError", message: /not valid UTF-8/ });
+  assert.throws(() => text(null), { name: "TypeError", message: /not null/ });
 });

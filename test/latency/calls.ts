@@ -108,6 +108,12 @@ export function clientCalls(scene: Scene, { connect }: Clients, home: number): C
       ]),
     ),
     cache: call(async (prefix) => (await client.cache(prefix)).end(), put),
+    register: async (key) => {
+      const opened = [];
+      const ms = await call(async () => opened.push(await client.register(key, "v")))(key);
+      await opened[0].close();
+      return ms;
+    },
     lease: call(lease),
     renewLease: call((_key, { id }) => client.renewLease(id), lease),
     revokeLease: call((_key, { id }) => client.revokeLease(id), lease),

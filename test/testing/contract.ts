@@ -102,6 +102,14 @@ export function describeContract(name: string, targetOf: () => Target): void {
       assert.deepEqual((await client.list(options)).entries, []);
     });
 
+    test("a registration has its key until it is closed", async () => {
+      const key = `${prefix}registered`;
+      const registration = await client.register(key, "paris", long);
+      assert.equal(await read(key), "paris");
+      await registration.close();
+      assert.equal(await read(key), null);
+    });
+
     test("a revoked lease deletes its keys, and takes no more", async () => {
       const key = `${prefix}leased`;
       const lease = await client.lease(long);

@@ -2,7 +2,7 @@
  * Users' code that must compile, and code that must not. types.test.ts compiles this file; nothing
  * runs it.
  */
-import { type Client, createClient } from "../../epoxy-client/src/client.ts";
+import { type Client, createClient, text } from "../../epoxy-client/src/client.ts";
 
 const kept = new Map<string | Uint8Array, string | Uint8Array>();
 
@@ -20,6 +20,11 @@ export const testDouble: Pick<Client, "put" | "delete"> = {
     instance: "1.7",
   }),
 };
+
+export async function readJson(client: Client): Promise<unknown> {
+  const found = await client.get("settings");
+  return found === null ? null : JSON.parse(text(found.value));
+}
 
 export async function misuse(client: Client): Promise<void> {
   // @ts-expect-error A value is text or bytes.
