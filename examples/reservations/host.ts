@@ -1,6 +1,11 @@
 /** The actors that run in this process. Each has a reservation under one of the host's leases. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Client, type LeaseHandle, NothingHappened } from "../../epoxy-client/src/client.ts";
+import {
+  type Client,
+  type LeaseHandle,
+  NothingHappened,
+  text,
+} from "../../epoxy-client/src/client.ts";
 
 export type HostOptions = {
   /** The value under the keys of this host's actors. No other host may have this name. */
@@ -71,7 +76,7 @@ export function createHost({ name, epoxy, ttlMs }: HostOptions) {
       const { owner, version, token } = await epoxy.reserve(key, name, { lease });
       if (version === undefined || token === undefined) {
         keys.delete(key);
-        return { owner: String(owner) };
+        return { owner: text(owner) };
       }
       if (lease.signal.aborted) return start(key);
       const actor = { group, version, token };
@@ -118,7 +123,7 @@ export function createHost({ name, epoxy, ttlMs }: HostOptions) {
         const owner = mayCreate ? name : (await epoxy.get(key))?.value;
         if (owner == null) return null;
         // An earlier process of this host may have left the key. It moves to a present lease.
-        return owner === name ? start(key) : { owner: String(owner) };
+        return owner === name ? start(key) : { owner: text(owner) };
       }),
     /** Stops the actor and releases its key, unless it has stopped already. */
     stop: (key: string, actor: Actor) =>

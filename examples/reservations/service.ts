@@ -4,7 +4,7 @@
  * datacenter. Epoxy decides which request was first. The services share nothing else.
  */
 import { createServer, type IncomingMessage, type Server } from "node:http";
-import { type Client, RequestError } from "../../epoxy-client/src/client.ts";
+import { type Client, RequestError, text } from "../../epoxy-client/src/client.ts";
 import { addCalls } from "./database.ts";
 import type { Found, Host } from "./host.ts";
 
@@ -62,7 +62,7 @@ export function createService({ host, datacenters, epoxy, databaseUrl }: Service
     // The bounded read needs no round trip, but may miss an actor that was just created or stopped.
     // So it only routes to other datacenters, and `find` decides the rest by a linearizable read.
     const owner = await epoxy.getReservation(key, { maxAgeMs: routeMaxAgeMs });
-    return owner === null || owner === name ? host.find(key, false) : { owner: String(owner) };
+    return owner === null || owner === name ? host.find(key, false) : { owner: text(owner) };
   }
 
   async function forward(request: IncomingMessage, owner: string): Promise<Reply> {

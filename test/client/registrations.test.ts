@@ -265,8 +265,8 @@ test("a client whose first endpoint is a learner keeps its key", async (t) => {
 test("a registration reports that its endpoint has another cluster, as after a restore", async (t) => {
   const { replica, store } = (await formed(t, { datacenters: 1 })).process(1);
   let restored = {};
-  const report = () => ({ ...replica.report(), ...restored });
-  const { url } = await virtualServer(t, { replica: { ...replica, report }, store });
+  const header = (to) => ({ ...replica.header(to), ...restored });
+  const { url } = await virtualServer(t, { replica: { ...replica, header }, store });
   const registration = await virtualClient(t, { endpoints: [url] }).register(key, "v", { ttlMs });
   restored = { clusterId: "restored" };
   await sleep(2 * roundMs);

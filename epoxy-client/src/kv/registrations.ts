@@ -138,7 +138,7 @@ async function keep(
   }
 }
 
-/** Only an absent key is written, so two registrations of one key do not take it from each other. */
+/** Only an absent key is written, so two registrations never take a key from each other. */
 async function runRound(needs: Needs, state: State, options: CallOptions): Promise<void> {
   if (!(await needs.renewLease(state.lease, options)))
     state.lease = await grant(needs, state.ttlMs, options);
