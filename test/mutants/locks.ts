@@ -187,6 +187,6 @@ export const locks: readonly Mutant[] = [
     "epoxy-client/src/locks/acquire.ts",
     'ordered && kind === "lock"',
     "ordered",
-    "client/lock-route: never makes a candidate",
+    "server/locks: never makes a candidate",
   ),
 ];

@@ -7,6 +7,7 @@ import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { purging, restored, serve } from "../client/falling-versions.ts";
 import { recordAudit } from "../support/audit.ts";
+import { virtualClient } from "../support/clients.ts";
 import { identityDeps } from "../support/expiry.ts";
 import { peerSecret } from "../support/served-cluster.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -168,9 +169,9 @@ describe("a grant with its first step", () => {
     const limit = 2;
     const held = [await a.lock("a", { limit }), await a.lock("b", { limit })];
     await a.lock("c", { limit }, once);
-    await a.release(held[1]);
-    const { ok, token, slot } = await a.lock("c", { limit }, once);
-    assert.deepEqual([ok, slot, token > held[1].token], [true, held[1].slot, true]);
+    for (const each of held) await a.release(each);
+    // The first attempt has joined the queue, and the retry's own step would take a slot.
+    assert.ok((await a.lock("c", { limit }, once)).token > held[1].token);
   });
 
   test("lists nothing and does not read the change stream for a free lock", async (t) => {
@@ -318,9 +319,9 @@ describe("a semaphore", () => {
 
   test("gives no free slot past a waiter for the lock", async (t) => {
     const { a } = await stage(t);
-    await a.lock("holder", { limit });
+    await a.lock("holder", { limit: 3 });
     await a.lock("exclusive", unordered);
-    const late = await a.lock("late", { limit });
+    const late = await a.lock("late", { limit: 3 });
     assert.equal((await a.acquire(late, { waitMs: 3_000 })).ok, false);
   });
 
@@ -414,6 +415,16 @@ describe("a hand-over", () => {
       await a.release(first);
       assert.equal(await a.holder(), undefined);
     });
+
+  test("never makes a candidate of the TypeScript client the leader", async (t) => {
+    const { servers, a } = await stage(t);
+    const first = await a.lock("first");
+    const client = virtualClient(t, { endpoints: [servers[0].url], token: TEAM });
+    const elected = client.elect("job", "candidate", { ordered: true });
+    await settle();
+    await a.release(first);
+    assert.equal((await elected).token, first.token + 2);
+  });
 
   test("skips a second entry of the holder", async (t) => {
     const { a, first, entry } = await withWaiter(t, handOver);

@@ -161,12 +161,10 @@ export function describeContract(name: string, targetOf: () => Target): void {
       };
       const [first, ...waiters] = await Promise.all([1, 2, 3].map(() => client.lease(long)));
       const { token } = await acquire(first);
-      for (const lease of waiters)
-        assert.deepEqual(await acquire(lease, { waitMs: 1 }), {
-          ok: false,
-          current: first.id,
-          version: 1,
-        });
+      for (const lease of waiters) {
+        const { ticket: _, ...state } = await acquire(lease, { waitMs: 1 });
+        assert.deepEqual(state, { ok: false, current: first.id, version: 1 });
+      }
       const [second, third] = waiters;
       // Each version follows the last, so the key was not deleted in between.
       await first.revoke();
