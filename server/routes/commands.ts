@@ -31,7 +31,8 @@ import {
 } from "../http/json.ts";
 import type { SimpleJsonKind } from "./schemas/proposals.ts";
 
-const EXPECTATIONS = ["expectOneOf", "expectNoneOf", "expectVersion", "expectPermanent"] as const;
+const LISTS = ["expectOneOf", "expectNoneOf"] as const;
+const EXPECTATIONS = [...LISTS, "expectVersion", "expectPermanent", "expectAbsent"] as const;
 const FIELDS = {
   set: ["kind", "key", "value", "lease"],
   checkAndSet: ["kind", "key", ...EXPECTATIONS, "newValue", "lease"],
@@ -99,9 +100,10 @@ function countParts(list: readonly unknown[]): {
 
 /** A command or check in JSON that was not validated yet. */
 type Unchecked =
-  { readonly [Field in "commands" | "checks" | "expectOneOf" | "expectNoneOf"]?: unknown } | null;
+  { readonly [Field in "commands" | "checks" | (typeof EXPECTATIONS)[number]]?: unknown } | null;
 
 function expectedValues(json: Unchecked): number {
+  if (json?.expectAbsent !== undefined) return 1;
   return listOf(json?.expectOneOf).length + listOf(json?.expectNoneOf).length;
 }
 
@@ -205,7 +207,10 @@ export function writeOf(
 export function parseFirstWrite(json: unknown): FirstWrite {
   const where = "firstWrite";
   const fields = onlyFields(asObject(json, where), ["key", "value", ...EXPECTATIONS], where);
-  const hasCondition = EXPECTATIONS.some((name) => fields[name] !== undefined);
+  // Generated clients send null for both unset lists. A single null is a mistake for `[null]`, and
+  // must not make the write unconditional.
+  const hasCondition =
+    conditionsOf(fields).length > 0 || fields["expectOneOf"] !== fields["expectNoneOf"];
   return {
     key: keyFromJson(fields["key"], `${where}.key`),
     expect: hasCondition ? parseExpectation(fields, where) : null,
@@ -221,8 +226,15 @@ function parseCheck(json: unknown, where: string): Check {
   };
 }
 
+/** The names of the conditions that are set. A list that is null is unset. */
+function conditionsOf(fields: Fields): readonly (typeof EXPECTATIONS)[number][] {
+  return EXPECTATIONS.filter((name) =>
+    fields[name] === null ? !LISTS.some((list) => list === name) : fields[name] !== undefined,
+  );
+}
+
 function parseExpectation(fields: Fields, where: string): Expectation {
-  const [name, ...others] = EXPECTATIONS.filter((one) => fields[one] !== undefined);
+  const [name, ...others] = conditionsOf(fields);
   if (name === undefined || others.length > 0)
     throw new EpoxyError(
       "badRequest",
@@ -234,6 +246,10 @@ function parseExpectation(fields: Fields, where: string): Expectation {
   if (name === "expectPermanent") {
     if (fields[name] !== true) throw expected(`${where}.${name}`, "true");
     return { kind: "permanent" };
+  }
+  if (name === "expectAbsent") {
+    if (typeof fields[name] !== "boolean") throw expected(`${where}.${name}`, "true or false");
+    return parseExpectation({ [fields[name] ? "expectOneOf" : "expectNoneOf"]: [null] }, where);
   }
   const states = asList(fields[name], `${where}.${name}`);
   if (states.length < 1 || states.length > fixedLimits.expectValuesMax)

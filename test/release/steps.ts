@@ -289,7 +289,7 @@ export const steps: readonly Step[] = [
   {
     name: "generators",
     what: "Clients generated from OpenAPI",
-    limit: "Python and Go.",
+    limit: "Python, Go, Java and Rust.",
     commands: [`${TSX} --test test/generators/main.ts`],
   },
   {

@@ -49,6 +49,7 @@ test("the schemas have only forms that generators translate well", async () => {
     const where = `${key}: ${JSON.stringify(schema)?.slice(0, 200)}`;
     assert.notEqual(key, "anyOf", where);
     if (schema?.type === "integer") assert.equal(schema.format, "int64", where);
+    if (schema?.type === "number") assert.equal(schema.format, "double", where);
     if (schema?.properties !== undefined || schema?.oneOf !== undefined)
       assert.ok(named.has(schema), `it needs a title: ${where}`);
     return schema;
@@ -70,6 +71,35 @@ test("the schemas have only forms that generators translate well", async () => {
   assert.deepEqual(
     defaults.map(({ name }) => name),
     ["Accept"],
+  );
+});
+
+test("no schema has the name of a class that generated Java imports", async () => {
+  const imported =
+    /^(Json(Adapter|Array|Creator|Element|Name|Node|Nullable|Object|Property|Value)|File|List|Map|Pair|Set)$/;
+  const titles = Object.keys((await servedDocument()).components.schemas);
+  assert.deepEqual(
+    titles.filter((title) => imported.test(title)),
+    [],
+  );
+});
+
+test("an optional list that cannot be empty is nullable, or Java sends it as []", async () => {
+  for (const [title, schema] of Object.entries((await servedDocument()).components.schemas))
+    for (const [name, field] of Object.entries(schema.properties ?? {}))
+      if (field.minItems > 0 && !schema.required?.includes(name))
+        assert.equal(field.nullable, true, `${title}.${name}`);
+});
+
+test("every condition can require an absent key without a null, which Rust lacks in a list", async () => {
+  const conditions = Object.entries((await servedDocument()).components.schemas).filter(
+    ([, { properties }]) => properties?.expectOneOf !== undefined,
+  );
+  assert.deepEqual(
+    Object.fromEntries(
+      conditions.map(([title, each]) => [title, each.properties.expectAbsent?.type]),
+    ),
+    { CheckAndSetCommand: "boolean", Check: "boolean", FirstWrite: "boolean" },
   );
 });
 
@@ -107,7 +137,7 @@ test("every route but the probes takes a token, which a server without tokens do
 test("a value can be given as a file or as text", async () => {
   const { paths } = await servedDocument();
   assert.deepEqual(Object.entries(paths["/v1/kv/{key}"]?.["put"]?.requestBody?.content ?? {}), [
-    ["application/octet-stream", { schema: { type: "string", format: "binary" } }],
+    ["application/octet-stream;from=file", { schema: { type: "string", format: "binary" } }],
     ["text/plain", { schema: { type: "string" } }],
   ]);
 });

@@ -52,6 +52,7 @@ const withCondition = (fields) =>
     object({ ...fields, expectOneOf: states }),
     object({ ...fields, expectNoneOf: states }),
     object({ ...fields, expectPermanent: oneOf("true") }),
+    object({ ...fields, expectAbsent: oneOf("true", "false") }),
   );
 
 const path = fc

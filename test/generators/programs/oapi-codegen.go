@@ -29,7 +29,7 @@ func main() {
 	var get, set Command
 	must(0, errors.Join(key.FromJsonBytes0("bytes"), get.FromGetCommand(GetCommand{Key: entry.Key}), set.FromSetCommand(SetCommand{Key: key})))
 	results := must(client.ProposeWithResponse(ctx, nil, Proposal{Commands: []Command{get, set}})).JSON200.Results
-	fmt.Println("proposal", must(results[0].Value.AsJsonValue0()), *results[1].Version)
+	fmt.Println("proposal", must(results[0].Value.AsStoredValue0()), *results[1].Version)
 
 	unchanged := &PutKeyParams{IfMatch: new(fmt.Sprintf(`"%d"`, entry.Version))}
 	for _, status := range []int{200, 412} {
@@ -37,6 +37,14 @@ func main() {
 			panic(put.Status())
 		}
 	}
+
+	lock := func() *AcquireResponse {
+		request := LockRequest{Key: key, Value: key, TtlMs: 600_000, WaitMs: new(0.0)}
+		return must(client.LockWithResponse(ctx, nil, request)).JSON200
+	}
+	held, refused := lock(), lock()
+	must(client.RevokeLeaseWithResponse(ctx, *held.Id, nil))
+	fmt.Println("lock", refused.Ok, *lock().Token > *held.Token)
 
 	lease := must(client.GrantLeaseWithResponse(ctx, nil, GrantRequest{TtlMs: 600_000})).JSON200
 	must(client.PutKeyWithTextBodyWithResponse(ctx, "leased", &PutKeyParams{EpoxyLease: &lease.Id}, "x"))

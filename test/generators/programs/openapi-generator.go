@@ -37,11 +37,20 @@ func main() {
 
 	commands := []epoxy.Command{
 		epoxy.GetCommandAsCommand(epoxy.NewGetCommand("get", text.Key)),
-		epoxy.SetCommandAsCommand(epoxy.NewSetCommand("set", binary.Key, epoxy.NullableJsonValue{})),
+		epoxy.SetCommandAsCommand(epoxy.NewSetCommand("set", binary.Key, epoxy.NullableStoredValue{})),
 		epoxy.GetCommandAsCommand(epoxy.NewGetCommand("get", binary.Key)),
 	}
 	results := must(kv.Propose(ctx).Proposal(*epoxy.NewProposal(commands)).Execute()).Results
 	fmt.Println("proposal", *results[0].Value.Get().String, *results[1].Version)
+
+	lock := func() *epoxy.AcquireResponse {
+		request := epoxy.NewLockRequest(binary.Key, text.Value, 600_000)
+		request.SetWaitMs(0)
+		return must(leases.Lock(ctx).LockRequest(*request).Execute())
+	}
+	held, refused := lock(), lock()
+	must(leases.RevokeLease(ctx, *held.Id).Execute())
+	fmt.Println("lock", refused.Ok, *lock().Token > *held.Token)
 
 	lease := must(leases.GrantLease(ctx).GrantRequest(*epoxy.NewGrantRequest(600_000)).Execute())
 	must(kv.PutKey(ctx, "leased").Body(file("x")).EpoxyLease(lease.Id).Execute())
