@@ -4,7 +4,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 const KEYS = "server/locks/keys.ts";
 const QUEUE = "server/locks/queue.ts";
 const STEPS = "server/locks/steps.ts";
-const CALL = "server/locks/call.ts";
+const CALL = "server/routes/lock-call.ts";
 const RELEASE = "server/locks/release.ts";
 const ROUTES = "server/routes/locks.ts";
 const lock = (name: string, file: string, from: string, to: string, test: string) =>

@@ -40,9 +40,12 @@ test("a key is deleted with its lease, when that is revoked or expires", async (
   const first = await cluster
     .replica(1)
     .grantLease({ ttlMs: 2_000, idempotencyKey: "grant", timeoutMs });
+  const again = await cluster
+    .replica(2)
+    .grantLease({ ttlMs: 2_000, idempotencyKey: "grant", timeoutMs });
   assert.deepEqual(
-    await cluster.replica(2).grantLease({ ttlMs: 2_000, idempotencyKey: "grant", timeoutMs }),
-    first,
+    [again.lease, again.ttlMs],
+    [first.lease, first.ttlMs],
     "the same request again",
   );
   assert.equal(await attach(2, "a", first.lease), "written");

@@ -9,13 +9,13 @@ import type { AuditedKey } from "../http/audit.ts";
 import { idempotencyKeyOf, timeoutOf } from "../http/request-headers.ts";
 import type { WriteDeps } from "../http/usage.ts";
 import type { Write } from "../http/write-limit.ts";
-import { describeCommands } from "../routes/audit-commands.ts";
-import { firstInstance } from "../routes/repeated.ts";
-import type { Watching } from "../routes/watch/watch.ts";
+import { limitIn } from "../locks/keys.ts";
+import type { Queue, Queues } from "../locks/queue.ts";
+import type { Step } from "../locks/steps.ts";
 import { traceOf } from "../telemetry/trace.ts";
-import { limitIn } from "./keys.ts";
-import type { Queue, Queues } from "./queue.ts";
-import type { Step } from "./steps.ts";
+import { describeCommands } from "./audit-commands.ts";
+import { firstInstance } from "./repeated.ts";
+import type { Watching } from "./watch/watch.ts";
 
 export type LockDeps = WriteDeps &
   Pick<Watching, "admit"> & { readonly admission: Admission; readonly queues: Queues };
@@ -50,6 +50,7 @@ export function createCall(deps: LockDeps, queue: Queue, reply: FastifyReply) {
     /** Lets this datacenter catch up. A held lock does not wait for the writes to other keys. */
     async catchUp(): Promise<void> {
       const all = replica.awaitAllWrites(timeoutMs / 2);
+      // It is awaited below if it is needed.
       all.catch(() => undefined);
       const { value } = await replica.read(queue.view().name, "linearizable", timeoutMs / 2);
       if (value === null || limitIn(value) !== null) await all;
@@ -67,7 +68,7 @@ export function createCall(deps: LockDeps, queue: Queue, reply: FastifyReply) {
       const input = { commands: step.commands, idempotencyKey: null, trace: traceOf(headers) };
       await write(step, { ...input, isFree }, (ms) => replica.propose({ ...input, timeoutMs: ms }));
     },
-    /** The first step shares the entry of the grant. A retry gets its lease, and repeats no step. */
+    /** The first step shares the grant's entry. A retry gets its lease, and repeats no step. */
     async grant(ttlMs: number, stepOf: (lease: LeaseId) => Step | null): Promise<LeaseId> {
       const idempotencyKey = idempotencyKeyOf(headers, permissions);
       const drawn = await replica.drawLeaseId();
