@@ -221,7 +221,7 @@ describe("the queue", () => {
     const { cluster, a, c } = await stage(t);
     await a.lock("first");
     await settle();
-    let earlier;
+    let earlier = { ticket: Number.NaN };
     withStaleStep(cluster, async () => {
       await sleep(10);
       earlier = await a.lock("earlier");

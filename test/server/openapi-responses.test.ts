@@ -203,7 +203,8 @@ test("every operation responds as documented", async (t) => {
   assert.ok(
     (await call("acquireLock", 200, { at: rival.id, body: { ...claim, waitMs: 0 } })).current,
   );
-  await call("proveLockWaiter", 200, { at: id, body: claim });
+  for (const more of [{}, { key: "pool", limit: 2 }])
+    await call("requestLock", 200, { body: { ...claim, ...more, ttlMs: 600_000 } });
   for (const operation of [
     "getLease",
     "renewLease",
