@@ -15,8 +15,6 @@ const vettedElsewhere = [
   // test/generators/main.ts, which generates the packages that they import.
   "test/generators/programs/oapi-codegen.go",
   "test/generators/programs/openapi-generator.go",
-  // test/clients/guides.slow.test.ts, beside the program of docs/go.md.
-  "test/clients/go-programs/copy_test.go",
   // The last test of this file.
   "test/clients/go-programs/program-of-0-7-0.go",
 ];

@@ -14,7 +14,7 @@ import { archiveOf } from "../runtimes/project.ts";
 import { runDev, temporaryFolder } from "../support/dev-process.ts";
 import { blocksOf, checkOutput, spansOf, textOf } from "../support/doc-blocks.ts";
 import { workFolder } from "../support/work-folder.ts";
-import { goPrograms, withoutGo, withoutPython } from "./toolchains.ts";
+import { withoutGo, withoutPython } from "./toolchains.ts";
 
 const { version } = JSON.parse(textOf("package.json"));
 
@@ -104,11 +104,5 @@ test("docs/go.md", { skip: withoutGo }, async (t) => {
   await t.test("its test passes", async () => {
     await guide.saveTest("main_test.go");
     assert.match(await guide.shell("go test -v"), /^--- PASS/m);
-  });
-  await t.test("its copy of a prefix outlasts errors, and never goes back", async () => {
-    const printed = await guide.shell(`cp "${goPrograms}/copy_test.go" .
-      go vet .
-      go test -v -run Copy`);
-    assert.match(printed, /^--- PASS: TestCopy/m);
   });
 });
