@@ -7,6 +7,8 @@ const ORDER = "sim/stack-readers.slow: follow each other";
 const WRITERS = "sim/stack-readers.slow: imports prune";
 const DEFAULTS = "sim/stack-readers.slow: default lists";
 const LOCKS = "sim/stack-readers.slow: a busy lock";
+const SEMAPHORES = "sim/stack-readers.slow: a semaphore keeps";
+const REGISTRATIONS = "sim/stack-readers.slow: registrations outlast";
 
 /** Each mutant shows that one check of test/faults/stack can fail. */
 export const stack: readonly Mutant[] = [
@@ -142,5 +144,33 @@ export const stack: readonly Mutant[] = [
     "wanted.handOver && wanted.ordered",
     "wanted.ordered",
     LOCKS,
+  ),
+  mutant(
+    "campaign: a semaphore has one slot too many",
+    "server/locks/steps.ts",
+    "keys.slotKeys(name, limit).filter(",
+    "keys.slotKeys(name, limit + 1).filter(",
+    SEMAPHORES,
+  ),
+  mutant(
+    "campaign: the token of a semaphore is the version of its slot",
+    "epoxy-client/src/locks/holdings.ts",
+    "token: tokenBase + held.version,",
+    "token: tokenBase + (held.slot ?? held).version,",
+    SEMAPHORES,
+  ),
+  mutant(
+    "campaign: the check of a slot names the semaphore",
+    "epoxy-client/src/locks/holdings.ts",
+    "const { key, version } = held.slot ?? held;",
+    "const { key, version } = held;",
+    SEMAPHORES,
+  ),
+  mutant(
+    "campaign: a registration does not replace its lease",
+    "epoxy-client/src/kv/registrations.ts",
+    "state.lease = await grant(needs, state.ttlMs, options);",
+    "return;",
+    REGISTRATIONS,
   ),
 ];

@@ -1,6 +1,6 @@
 /**
- * The campaign's semaphores and ordered locks alone, for longer than one of its rounds, so that
- * queues form and are served under faults.
+ * The campaign's semaphores and locks alone, for longer than one of its rounds, so that queues
+ * form and are served under faults.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -91,11 +91,29 @@ test("imports prune, rollbacks restore, and writes are audited", (t) =>
     { storeMs: 10 },
   ));
 
-test("a busy lock is handed over in order between the route and the TypeScript client", (t) =>
+test("a busy lock is served in order, and handed over only to ordered locks", (t) =>
   run(
     t,
     ["busy"],
     40_000,
-    ["hand-over: route to client", "hand-over: client to route", "route election: acquired"],
+    ["hand-over: to a client call", "hand-over: to a route call", "default lock: acquired"],
     { storeMs: 0, slowdown: 1 },
   ));
+
+test("a semaphore keeps its limit, its tokens rise, and its checks guard transactions", (t) =>
+  run(
+    t,
+    ["semaphore"],
+    30_000,
+    ["semaphore: full", "guarded transaction: applied", "guarded transaction: refused"],
+    { storeMs: 0, slowdown: 0.2 },
+  ));
+
+test("registrations outlast deletes, revocations and the loss of the quorum", (t) =>
+  run(t, ["registrations"], 0, ["registration: revoke ok", "registration: kept"], {
+    slowdown: 0.5,
+    async faults(stack) {
+      await stack.runtime.sleep(10_000);
+      await Promise.all([1, 2, 3].map((datacenter) => stack.partition(datacenter, 15_000)));
+    },
+  }));

@@ -23,6 +23,7 @@ import { brokenLocks, contenders, handovers } from "./workload/locks.ts";
 import { moves } from "./workload/moves.ts";
 import { outcomes } from "./workload/outcomes.ts";
 import { bulk, prefixes } from "./workload/prefixes.ts";
+import { registrations } from "./workload/registrations.ts";
 import { queuers } from "./workload/semaphores.ts";
 import { caches, snapshots } from "./workload/snapshots.ts";
 import { createStates } from "./workload/states.ts";
@@ -214,10 +215,15 @@ export async function runRound(
     leases,
     ...Object.fromEntries(Array.from({ length: standbys }, (_, i) => [`standby${i}`, handovers])),
     contenders: contenders(holdings, lock),
-    ordered: queuers(holdings, `${lock}-ordered`, 1),
+    mixed: queuers(holdings, `${lock}-mixed`, 1),
     // Short holds give many hand-overs within one round.
-    busy: queuers(holdings, `${lock}-busy`, 1, { routeCallers: 5, holdsMs: [0, 20] }),
+    busy: queuers(holdings, `${lock}-busy`, 1, {
+      routeCallers: 5,
+      holdsMs: [0, 20],
+      orderedShare: 0.9,
+    }),
     semaphore: queuers(holdings, `${lock}-semaphore`, 2),
+    registrations,
     broken: brokenLocks(holdings),
     backups: backups(keepBackup, states),
     boundedReads,

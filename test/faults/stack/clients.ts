@@ -70,7 +70,7 @@ export function transportOf(client: Client, isUninformed = false): Transport {
 function countingLearners(agent: Agent, count: Stack["count"], options: EdgeOptions): Agent {
   const onResponse = (request: string, status: number, headers: Record<string, string>) => {
     if (headers["epoxy-role"] !== "learner") return;
-    if (status === 503 && request.includes("/acquire ")) count("learner refused: acquire");
+    if (status === 503 && /\/(acquire|locks) /.test(request)) count("learner refused: acquire");
     if (status !== 200 && status !== 404) return;
     const [kind] = READ_KINDS.find(([, pattern]) => pattern.test(request)) ?? [];
     const isDiscarded = /bounded|optimistic/.test(kind) && options.readFromLearners !== true;

@@ -1,49 +1,67 @@
-/** The check of spec/LEASES.md L8 for one lock. A place in the queue is identified by its lease. */
+/**
+ * The order in which one name is served (spec/LEASES.md L8): an ordered waiter is never passed by
+ * an ordered call that began after it was seen in the queue. A place is identified by its lease.
+ */
 import type { Stack } from "../stack.ts";
 
+export type Call = {
+  readonly limit: number;
+  readonly ordered: boolean;
+  readonly waitMs: number | undefined;
+};
+type Waiter = { readonly lease: string; readonly limit: number; readonly seenMs: number };
 type Served = {
   readonly lease: string;
   readonly token: number;
+  readonly call: Call;
   readonly startedMs: number;
   readonly atMs: number;
 };
+
+/** The owner of a call, from which `lockStatus` shows what its waiter is promised. */
+export const ownerOf = ({ limit, ordered, waitMs }: Call): string =>
+  JSON.stringify({ limit, ordered, waitMs });
 
 export function createArrivals(
   stack: Pick<Stack, "count" | "violation" | "runtime">,
   name: string,
 ) {
-  /**
-   * When each waiter was first seen in the queue. A call that starts later has arrived later,
-   * whatever the tickets say.
-   */
-  const seenMs = new Map<string, number>();
+  const waiters = new Map<string, Waiter>();
   const served: Served[] = [];
-  const isAhead = (lease: string, other: Served) =>
-    (seenMs.get(lease) ?? Number.POSITIVE_INFINITY) < other.startedMs;
+  /** The waiters of a semaphore take its free slots in parallel, and so in any order. */
+  const mustPrecede = (waiter: Waiter | undefined, { call, startedMs }: Served) =>
+    waiter !== undefined &&
+    waiter.seenMs < startedMs &&
+    call.ordered &&
+    (call.limit === 1 || call.limit !== waiter.limit);
   const passedOver = (lease: string, { token }: Served) =>
     stack.violation(
       `the waiter for ${name} with the lease ${lease} was passed over by a later one, with the token ${token}`,
     );
   return {
     /** @param startedMs when the read began that found these waiters */
-    waiting(leases: readonly string[], startedMs: number): void {
-      for (const lease of leases) {
-        // A resent request can leave a second entry, which is never served (step 24a).
+    waiting(found: readonly { owner: string; lease: string }[], startedMs: number): void {
+      for (const { owner, lease } of found) {
+        const { limit, ordered, waitMs }: Call = JSON.parse(owner);
+        // A server whose clock is ahead skips a waiter before its deadline.
+        if (!ordered || waitMs !== undefined) continue;
+        // A resent request can leave a second entry, which is never served.
         if (served.some((each) => each.lease === lease)) continue;
-        if (!seenMs.has(lease)) seenMs.set(lease, stack.runtime.nowMs());
+        if (!waiters.has(lease))
+          waiters.set(lease, { lease, limit, seenMs: stack.runtime.nowMs() });
         for (const other of served)
-          if (other.atMs < startedMs && isAhead(lease, other)) passedOver(lease, other);
+          if (other.atMs < startedMs && mustPrecede(waiters.get(lease), other))
+            passedOver(lease, other);
       }
     },
-    /** @param startedMs when the ordered call began that acquired the lock */
-    served(lease: string, token: number, startedMs: number): void {
-      const own = { lease, token, startedMs, atMs: stack.runtime.nowMs() };
+    /** @param startedMs when the call began that acquired the lock */
+    served(lease: string, token: number, call: Call, startedMs: number): void {
+      const own = { lease, token, call, startedMs, atMs: stack.runtime.nowMs() };
       for (const other of served) {
-        const [first, second] = isAhead(lease, other) ? [own, other] : [other, own];
-        if (!isAhead(first.lease, second)) continue;
-        if (first.token > second.token) passedOver(first.lease, second);
+        const [first, second] = own.token < other.token ? [own, other] : [other, own];
+        if (mustPrecede(waiters.get(second.lease), first)) passedOver(second.lease, first);
       }
-      if (seenMs.has(lease)) stack.count("queue: served after waiting");
+      if (waiters.has(lease)) stack.count("queue: served after waiting");
       served.push(own);
     },
   };

@@ -1,20 +1,22 @@
 /**
- * The record of who held which lock, and the checks of spec/LEASES.md L2, L7 and step 23a. It
- * outlives restores.
+ * The record of who held which lock, and the checks of exclusion, tokens, hand-overs and guarded
+ * transactions. It outlives restores.
  */
 import type { Client, LockHandle, LockOptions } from "../../../../epoxy-client/src/client.ts";
 import { isLossReason } from "../../../../epoxy-client/src/kv/leases.ts";
 import type { Stack } from "../stack.ts";
+import { attempt } from "./work.ts";
 
 export type Holdings = ReturnType<typeof createHoldings>;
-export type Held = Pick<LockHandle, "token" | "signal" | "isValid">;
+export type Held = Pick<LockHandle, "token" | "signal" | "isValid"> &
+  Partial<Pick<LockHandle, "slot">> & { readonly check?: Check };
+type Check = NonNullable<Parameters<Client["txn"]>[0]["checks"]>[number];
 type Acquired = {
   readonly token: number;
   readonly atMs: number;
   readonly restores: number;
   readonly held: Held;
   readonly limit: number;
-  readonly handOver: How["handOver"];
 };
 type How = {
   readonly startedMs: number;
@@ -57,7 +59,7 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
      *   return after that of a later holder
      * @param limit of the semaphore. Its holders overlap, so their responses may arrive in any
      *   order
-     * @param handOver the kind of caller, if it is an ordered lock and so takes part in hand-overs
+     * @param handOver the kind of caller, if it is an ordered lock and so may be handed the lock
      */
     acquired(name: string, held: Held, { startedMs, isBroken, limit = 1, handOver }: How): void {
       const { token } = held;
@@ -80,10 +82,10 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
           );
         // A delete takes a version, so only a hand-over gives the next token after a lock's.
         if (isBroken || other.limit > 1 || token !== other.token + 1) continue;
-        if (handOver && other.handOver) stack.count(`hand-over: ${other.handOver} to ${handOver}`);
+        if (handOver) stack.count(`hand-over: to a ${handOver} call`);
         else
           stack.violation(
-            `${name} was handed over with the token ${token}, but not between two ordered locks`,
+            `${name} was handed over with the token ${token}, but not to an ordered lock`,
           );
       }
       const valid =
@@ -96,7 +98,34 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
           );
       }
       const atMs = stack.runtime.nowMs();
-      byName.set(name, [...earlier, { token, atMs, restores, held, limit, handOver }]);
+      byName.set(name, [...earlier, { token, atMs, restores, held, limit }]);
+    },
+    /**
+     * Sends one transaction with the check of this holder, which must apply while that is valid,
+     * and one with the check of a holder that it has succeeded, which must not.
+     */
+    async guard(name: string, held: Held, client: Client): Promise<void> {
+      const all = byName.get(name) ?? [];
+      const own = all.find((each) => each.held === held);
+      const applies = async ({ check, token }: Held) => {
+        const commands = [{ kind: "set", key: `guarded/${name}`, value: `${token}` } as const];
+        const sent = await attempt(client.txn({ checks: [check], commands }));
+        return sent.status === "ok" ? sent.value.results[0].ok : undefined;
+      };
+      const former = all.findLast(
+        (other) =>
+          other.held.check !== undefined &&
+          other.restores === own.restores &&
+          other.token < own.token &&
+          (other.limit !== own.limit || other.held.slot === held.slot),
+      );
+      const [current, stale] = await Promise.all([applies(held), former && applies(former.held)]);
+      if (current === false && held.isValid())
+        stack.violation(`the check of ${name} failed for its valid holder ${held.token}`);
+      if (stale === true)
+        stack.violation(`the check of ${name} held for ${former.token}, after ${held.token}`);
+      if (current === true) stack.count("guarded transaction: applied");
+      if (stale === false) stack.count("guarded transaction: refused");
     },
   };
 }

@@ -14,7 +14,7 @@ const CONNECTED_MS = 18_000;
 const PROMPT_MS = 2_000;
 
 /**
- * Three clients contend for one lock. Its name is the same after a restore, so that tokens are
+ * Three clients contend for one default lock. Its name is the same after a restore, so that tokens are
  * compared across it.
  */
 export function contenders(holdings: Holdings, name: string): Actor {
@@ -33,6 +33,7 @@ export function contenders(holdings: Holdings, name: string): Actor {
           holdings.acquired(name, held, { startedMs, isBroken: false });
           // It ignores its signal, as a paused process would.
           await work.rest(rng.pick([300, 300, 5_000]));
+          await holdings.guard(name, held, client);
         };
         await attempt(lockChecked(stack, client, name, options, hold));
       }

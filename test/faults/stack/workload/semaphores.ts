@@ -1,54 +1,56 @@
 /**
- * Semaphores and ordered locks: waiters that queue by themselves or through the servers, time out
- * and are aborted, beside clients that do not queue.
+ * Default locks, ordered locks and semaphores on one name, with waiters that time out, are aborted
+ * and die.
  */
-import { createArrivals } from "./arrivals.ts";
+import { type Call, createArrivals, ownerOf } from "./arrivals.ts";
 import { type Holdings, lockChecked } from "./holdings.ts";
 import { callRoute } from "./lock-route.ts";
 import { type Actor, attempt, eventually, listing, shortTimeout } from "./work.ts";
 
 /**
- * Three ordered clients, one unordered client and the callers of the route contend for `name`. The
- * unordered one sometimes wants a lock, or another limit. The route always acquires a lock.
+ * Four clients and the callers of the route contend for `name`, and each call is ordered or not.
+ * One client sometimes wants a lock or another limit, and so does the route.
  */
 export function queuers(
   holdings: Holdings,
   name: string,
   commonLimit: number,
-  { routeCallers = 1, holdsMs = [300, 1_000, 3_000] } = {},
+  { routeCallers = 1, holdsMs = [300, 1_000, 3_000], orderedShare = 0.6 } = {},
 ): Actor {
   return async (work) => {
     const { stack, rng, stopped } = work;
     const arrivals = createArrivals(stack, name);
-    const drawWaitMs = () => rng.pick([0, 2_000, undefined, undefined]);
-    const hold = async (held, how: { startedMs; ordered; handOver; limit? }) => {
-      holdings.acquired(name, held, { ...how, isBroken: false });
-      if (how.ordered) arrivals.served(held.lease.id, held.token, how.startedMs);
+    const drawCall = (limits: readonly number[]): Call => ({
+      limit: rng.pick(limits),
+      ordered: rng.chance(orderedShare),
+      waitMs: rng.pick([0, 2_000, undefined, undefined]),
+    });
+    const hold = async (held, call: Call, startedMs: number, handOver?: "client" | "route") => {
+      holdings.acquired(name, held, { startedMs, limit: call.limit, handOver, isBroken: false });
+      arrivals.served(held.lease.id, held.token, call, startedMs);
       await work.rest(rng.pick(holdsMs));
     };
-    const lane = async (ordered: boolean) => {
+    const lane = async (restMs: number, limits: readonly number[]) => {
       const client = work.client();
-      while (await work.rest(ordered ? 500 : 3_000)) {
+      while (await work.rest(restMs)) {
         const startedMs = stack.runtime.nowMs();
-        const limit = ordered
-          ? commonLimit
-          : rng.pick([commonLimit, commonLimit, 1, commonLimit + 1]);
+        const call = drawCall(limits);
         const options = {
-          limit,
-          ordered,
-          waitMs: drawWaitMs(),
+          ...call,
+          owner: ownerOf(call),
           ttlMs: rng.pick([3_000, 6_000]),
           signal: stopped,
           ...shortTimeout(work, 0.1),
         };
-        const handOver = ordered && limit === 1 ? "client" : undefined;
-        const how = { startedMs, limit, ordered, handOver };
+        const handOver = call.ordered && call.limit === 1 ? "client" : undefined;
         const tried = await attempt(
-          lockChecked(stack, client, name, options, (held) => hold(held, how)),
+          lockChecked(stack, client, name, options, async (held) => {
+            await hold(held, call, startedMs, handOver);
+            if (rng.chance(0.5)) await holdings.guard(name, held, client);
+          }),
         );
-        stack.count(
-          `${limit > 1 ? "semaphore" : "queue"}: ${tried.status === "ok" ? "acquired" : tried.error.code}`,
-        );
+        const kind = `${call.ordered ? "ordered" : "default"} ${call.limit > 1 ? "semaphore" : "lock"}`;
+        stack.count(`${kind}: ${tried.status === "ok" ? "acquired" : tried.error.code}`);
       }
     };
     /** @param revoked the lease of a waiter that gave up, and whose revocation was acknowledged */
@@ -57,21 +59,19 @@ export function queuers(
       const status = await attempt(work.client().lockStatus(name));
       if (status.status !== "ok") return;
       const { holders, waiters } = status.value;
-      arrivals.waiting(
-        waiters.map(({ lease }) => lease),
-        startedMs,
-      );
+      arrivals.waiting(waiters, startedMs);
       if ([...holders, ...waiters].some(({ lease }) => lease === revoked))
         stack.violation(`the revoked lease ${revoked} still holds ${name}, or waits for it`);
     };
     const routeLane = async () => {
       while (await work.rest(500)) {
-        const handOver = rng.chance(0.85) ? "route" : undefined;
+        const call = drawCall([1, commonLimit]);
+        const handOver = call.ordered && call.limit === 1 && rng.chance(0.85) ? "route" : undefined;
         await callRoute(work, {
+          ...call,
           name,
           handOver: handOver !== undefined,
-          waitMs: drawWaitMs(),
-          hold: (held, startedMs) => hold(held, { startedMs, ordered: true, handOver }),
+          hold: (held, startedMs) => hold(held, call, startedMs, handOver),
           onRevoked: observe,
         });
       }
@@ -80,7 +80,12 @@ export function queuers(
       while (await work.rest(800)) await observe();
     };
     const routeLanes = Array.from({ length: routeCallers }, routeLane);
-    await Promise.all([lane(true), lane(true), lane(true), lane(false), observer(), ...routeLanes]);
+    await Promise.all([
+      ...Array.from({ length: 3 }, () => lane(500, [commonLimit])),
+      lane(3_000, [commonLimit, commonLimit, 1, commonLimit + 1]),
+      observer(),
+      ...routeLanes,
+    ]);
     // Every lease is revoked or no longer renewed. Only a semaphore's marker has none.
     return async (client) => {
       const isFree = async () =>
