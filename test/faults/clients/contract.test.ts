@@ -122,6 +122,21 @@ describe("the client contract", {
       }
     });
 
+  test("the clients share the slots of a semaphore, and a check applies only while its slot is held", async (t) => {
+    const drivers = startAtVoters(t);
+    const request = { op: "lock", key: "pool", limit: 2 };
+    const holders = [await drivers[1].call(request), await drivers[2].call(request)];
+    for (const next of drivers) {
+      await assert.rejects(next.call({ ...request, waitMs: 0 }), { code: "held" });
+      await assert.rejects(next.call({ ...request, limit: 3 }), { code: "limitMismatch" });
+      const former = holders.shift();
+      holders.push((await Promise.all([next.call(request), former.release()]))[0]);
+      assert.ok(holders[1].token > holders[0].token, next.language);
+      const applied = [former, ...holders].map((held) => held.putGuarded("guarded by the pool"));
+      assert.deepEqual(await Promise.all(applied), [false, true, true], next.language);
+    }
+  });
+
   for (const op of ["lock", "elect"])
     test(`every client reports a loss when it releases the result of ${op}`, async (t) => {
       const losing = startAtVoters(t).map(async (driver) => {
@@ -434,15 +449,15 @@ describe("the client contract", {
       );
       const ttlMs = scaled(15_000);
       const old = await rotate(acceptedFor(ttlMs));
-      const watchesOf = ({ requests }: { requests: Seen[] }, token: string) =>
-        requests.filter((each) => each.token === token && each.text.startsWith("GET /v1/watch"));
+      const hasAsked = ({ requests }: { requests: Seen[] }, token: string) =>
+        requests.some((each) => each.token === token && each.text.includes("/acquire "));
       const clients = await Promise.all(
         warm.map(async (client) => {
           const { language, driver, proxy } = client;
           const lock = await driver.call({ op: "lock", key: `expiry/kept/${language}`, ttlMs });
           const opened = await watch(driver, key);
           const waiting = driver.call({ op: "lock", key: `expiry/awaited/${language}` });
-          await until("the waiter watches", () => watchesOf(proxy, old).length === 2);
+          await until("the waiter asks for its turn", () => hasAsked(proxy, old));
           return { ...client, lock, opened, waiting };
         }),
       );
@@ -468,10 +483,9 @@ describe("the client contract", {
           ["gap", ...values],
           language,
         );
+        await until("the waiter asks with the next token", () => hasAsked(proxy, next));
         await awaited.release();
         assert.ok(Number((await waiting).token) > Number(awaited.token), language);
-        const resumed = watchesOf(proxy, next).find(({ text }) => text.includes("awaited"));
-        assert.match(`${resumed?.text}`, /after=(?!0(:|%3A)0-0)/, language);
         // Only renewals with the new token have kept the lock for this long.
         assert.ok((await lock.isValid()) && lock.events.length === 0, language);
       }

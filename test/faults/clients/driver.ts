@@ -46,15 +46,19 @@ export type Reply = {
   readonly value?: string | null;
   readonly version?: number;
   readonly token?: number;
+  /** Of a release: the lock was lost before it. */
+  readonly lost?: boolean;
   readonly entries?: readonly Reply[];
-  readonly event?: "put" | "delete" | "gap" | "lost";
+  readonly event?: "put" | "delete" | "gap" | "lost" | "state";
 };
-/** A lock, a lease or a watch. */
+/** A lock, a lease, a registration, a watch or a cache. */
 export type Handle = Reply & {
   /** Grows as the events arrive. `atMs` is on the clock of `performance.now()`. */
   readonly events: readonly (Reply & { readonly atMs: number })[];
   isValid(): Promise<boolean>;
-  release(): Promise<unknown>;
+  release(): Promise<Reply>;
+  /** Writes the key in a transaction with the lock's check. Resolves with whether it applied. */
+  putGuarded(key: string): Promise<boolean>;
 };
 export type Driver = {
   readonly language: Language;
@@ -75,6 +79,11 @@ export class CallFailed extends Error {
     this.outcome = outcome;
     this.code = code;
   }
+}
+
+/** For `catch`: ignores a failed call, and throws any other error. */
+export function unlessFailed(error: unknown): undefined {
+  if (!(error instanceof CallFailed)) throw error;
 }
 
 /** @param checkout the one whose drivers and clients are built */
@@ -123,10 +132,12 @@ function startDriver(t: Ending, language: Language, [program, ...args]: string[]
       const events: Handle["events"][number][] = [];
       const isValid = async () => (await call({ op: "isValid", handle: id })).ok === true;
       const release = () => call({ op: "release", handle: id });
+      const putGuarded = async (key: string) =>
+        (await call({ op: "putGuarded", handle: id, key, value: `${id}` })).ok === true;
       receivers.push(({ error, ...reply }) => {
         if (error !== undefined) reject(new CallFailed(language, error));
         else if (reply.event !== undefined) events.push({ ...reply, atMs: performance.now() });
-        else resolve({ ...reply, events, isValid, release });
+        else resolve({ ...reply, events, isValid, release, putGuarded });
       });
       void exited.then(() => reject(new Error(`the ${language} driver has exited`)));
       child.stdin.write(`${JSON.stringify({ id, ...request }, convertBytes(btoa))}\n`);

@@ -51,8 +51,8 @@ try {
 }
 
 /** @returns whether the run passed */
-function print({ rows, violations, history, contenders, locks }: Report): boolean {
-  const { operations, holdings, gaveUp } = history;
+function print({ rows, violations, history, contenders, locks, recipes }: Report): boolean {
+  const { operations, holdings, gaveUp, guarded } = history;
   const seconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`;
   const failures = [...violations];
   console.log("| Fault | Client | Pause of writes | Pause of the watch | Lock | Fails back |");
@@ -75,7 +75,7 @@ function print({ rows, violations, history, contenders, locks }: Report): boolea
   }
   const count = (wanted: string) => operations.filter(({ status }) => status === wanted).length;
   console.log(
-    `\n${operations.length} calls (${count("fail")} without effect, ${count("info")} with an unknown outcome), ${holdings.length} acquisitions of locks, ${locks.handOvers()} hand-overs, ${failures.length} violations`,
+    `\n${operations.length} calls (${count("fail")} without effect, ${count("info")} with an unknown outcome), ${holdings.length} acquisitions of locks, ${locks.handOvers()} hand-overs, ${guarded.applied + guarded.refused} guarded transactions, ${recipes.summary()}, ${failures.length} violations`,
   );
   for (const failure of failures) console.log(failure.slice(0, 3_000));
   return failures.length === 0;

@@ -1,7 +1,7 @@
 /** One run: the three clients work at once, while their first datacenter has fault after fault. */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { createRng, type Rng } from "../../../sim/random.ts";
+import { createRng } from "../../../sim/random.ts";
 import { untilServing } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs, scaled, until } from "../../support/wait.ts";
@@ -15,6 +15,7 @@ import {
   type Handle,
   type Language,
   languages,
+  unlessFailed,
 } from "./driver.ts";
 import {
   type ClientProxy,
@@ -28,17 +29,18 @@ import {
 import { adminApi, type Issuer, startIssuer } from "./identities.ts";
 import { recordList } from "./lists.ts";
 import { type LockObserver, observeLocks } from "./locks.ts";
+import { type Recipes, startRecipes } from "./recipes.ts";
 import { checkHoldings, checkOrder, checkWatch } from "./verdict.ts";
 import {
   acquire,
   COUNTER,
   type Contender,
   createSteps,
+  createTurn,
   type History,
   REGISTERS,
   record,
   repeat,
-  useLock,
 } from "./workload.ts";
 
 export type FaultName = keyof typeof faults;
@@ -67,6 +69,7 @@ export type Report = {
   readonly history: History;
   readonly contenders: readonly Contender[];
   readonly locks: LockObserver;
+  readonly recipes: Recipes;
 };
 
 type Client = {
@@ -98,7 +101,8 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   await issuer.require(cluster);
   const token = { tokenFile: issuer.tokenFile };
   const others = rng.shuffle([2, 3, 4].slice(0, plan.endpoints - 1)).map((n) => cluster.api(n).url);
-  const history: History = { operations: [], holdings: [], gaveUp: [] };
+  const guarded = { applied: 0, refused: 0 };
+  const history: History = { operations: [], holdings: [], gaveUp: [], guarded };
   const port = await freeBase();
   const clients = await Promise.all(
     languages.map(async (language, i) => {
@@ -121,19 +125,23 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
     const { language } = driver;
     const add = (kind: string, by: Driver, options: Omit<Contender, "name" | "driver">) =>
       contenders.push({ name: `${language} ${kind}`, driver: by, ...options });
-    add("plain", driver, { ordered: false });
+    add("default", driver, { ordered: false });
     add("ordered", driver, { ordered: true });
-    add("impatient", driver, { ordered: true, mayGiveUp: true });
-    add("impatient and pinned", pinned, { ordered: true, mayGiveUp: true });
+    add("semaphore", driver, { limit: 2 });
+    add("impatient", driver, { mayGiveUp: true });
+    add("impatient and pinned", pinned, { mayGiveUp: true });
     // The requests at the other proxy show whether today's client fails back.
     const old = startReleased?.(t, language, { ...token, endpoints: [pinnedProxy.url, ...others] });
-    if (old) add("released plain", old, { ordered: false });
-    if (old) add("released ordered", old, { ordered: true });
+    if (old) add("released plain", old, { ordered: false, isReleased: true });
+    if (old) add("released ordered", old, { ordered: true, isReleased: true });
   }
   const violations: string[] = [];
   const fail = (error: Error) => void violations.push(error.message);
   const locks = await observeLocks(t, cluster, fail);
-  const run: Run = { cluster, issuer, clients, history, contenders, locks, rows: [], violations };
+  const reader = start(t, "Go", { ...token, endpoints: [cluster.api(3).url] });
+  const recipes = await startRecipes(clients, reader);
+  const report = { history, contenders, locks, recipes, rows: [], violations };
+  const run: Run = { ...report, cluster, issuer, clients };
 
   const stop = new AbortController();
   t.after(() => stop.abort());
@@ -151,7 +159,8 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
     () => adminApi(cluster, 3).put(TICK, `${performance.now()}`),
     ...clients.flatMap(({ driver }) => Object.values(createSteps(history, driver))),
     ...clients.map(({ pinned }) => createSteps(history, pinned).useRegister),
-    ...contenders.map((each) => (rng: Rng) => useLock(history, each, rng)),
+    ...contenders.map((each) => createTurn(history, each)),
+    ...recipes.steps,
   ];
   let running = steps.length;
   for (const [i, step] of steps.entries())
@@ -174,6 +183,7 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
       () => listedAtLearner.size === atLearner.length,
     );
     await until("a lock is handed over", () => locks.handOvers() > 0);
+    await until("checks apply and fail", () => guarded.applied > 0 && guarded.refused > 0);
   } catch (error) {
     fail(error as Error);
   }
@@ -184,6 +194,7 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
     assert.deepEqual(await locks.keys(), []);
     return true;
   }).catch(fail);
+  await recipes.check().then((found) => violations.push(...found), fail);
   for (const { driver } of clients) {
     for (const key of [...REGISTERS, COUNTER])
       if ((await record(history, driver, { op: "get", key })) === null)
@@ -259,9 +270,9 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
         ),
     ),
     untilProgress("during the fault"),
-    // Only an ordered call is sure to get a turn.
+    // The clients of the previous release may starve.
     ...run.contenders
-      .filter(({ ordered, mayGiveUp }) => ordered && !mayGiveUp)
+      .filter(({ isReleased, mayGiveUp }) => !isReleased && !mayGiveUp)
       .map(({ name }) =>
         until(`${fault}: ${name} gets a lock during the fault`, () =>
           history.holdings.some(({ holder, calledMs }) => holder === name && calledMs > fromMs),
@@ -329,5 +340,7 @@ async function pauseHolder(
   const isValid = held.isValid();
   holder.signal("SIGCONT");
   if (await isValid) violations.push(`the lock of ${holder.language} is valid after its pause`);
+  if (await held.putGuarded("guarded/paused").catch(unlessFailed))
+    violations.push(`the check of ${holder.language} holds after its pause`);
   await until(`${holder.language} signals the loss of its lock`, () => held.events.length > 0);
 }

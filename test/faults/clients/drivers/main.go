@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"strconv"
 	"sync"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 )
 
 type request struct {
-	ID, Handle              int
+	ID, Handle, Limit       int
 	Op, Read                string
 	Key, Value, Expect      []byte
 	Delta                   int64
@@ -71,6 +72,9 @@ func (r request) options() (opts []epoxy.Option) {
 	if r.WaitMs != nil && *r.WaitMs == 0 {
 		opts = append(opts, epoxy.WithoutWaiting())
 	}
+	if r.Limit != 0 {
+		opts = append(opts, epoxy.WithLimit(r.Limit))
+	}
 	if r.Ordered {
 		opts = append(opts, epoxy.Ordered())
 	}
@@ -95,6 +99,25 @@ func (r request) watch(ctx context.Context) {
 		check(err)
 		send(r.ID, fields(event.Entry, reply{"event": event.Type}))
 	}
+}
+
+// follow sends the whole cache after each change.
+func (r request) follow(cache *epoxy.Cache) {
+	for state := range cache.Follow(context.Background()) {
+		entries := []reply{}
+		for _, entry := range state {
+			entries = append(entries, fields(entry, reply{}))
+		}
+		send(r.ID, reply{"event": "state", "entries": entries})
+	}
+}
+
+func increment(current epoxy.Entry) (string, error) {
+	if !current.Exists {
+		return "1", nil
+	}
+	count, err := strconv.Atoi(current.Value)
+	return strconv.Itoa(count + 1), err
 }
 
 func (r request) run(ctx context.Context) (reply, error) {
@@ -124,6 +147,30 @@ func (r request) run(ctx context.Context) (reply, error) {
 		checks := []epoxy.Check{{Key: key, Expect: epoxy.IsAbsent()}}
 		result, err := client.Txn(ctx, checks, []epoxy.Op{epoxy.OpPut(key, value)})
 		return reply{"ok": result.OK}, err
+	case "putGuarded":
+		lock, _ := locks.Load(r.Handle)
+		checks := []epoxy.Check{lock.(*epoxy.Lock).Check()}
+		result, err := client.Txn(ctx, checks, []epoxy.Op{epoxy.OpPut(key, value)})
+		return reply{"ok": result.OK}, err
+	case "putPair":
+		ops := []epoxy.Op{epoxy.OpPut(key+"a", value), epoxy.OpPut(key+"b", value)}
+		result, err := client.Txn(ctx, nil, ops)
+		return reply{"ok": result.OK}, err
+	case "update":
+		entry, err := client.Update(ctx, key, increment)
+		return fields(entry, reply{}), err
+	case "register":
+		registration, err := client.Register(ctx, key, value, opts...)
+		if err == nil {
+			releases.Store(r.ID, registration.Close)
+		}
+		return reply{}, err
+	case "cache":
+		cache, err := client.Cache(ctx, key)
+		if err == nil {
+			go r.follow(cache)
+		}
+		return reply{}, err
 	case "list":
 		entries := []reply{}
 		for entry, err := range client.List(ctx, key, opts...) {

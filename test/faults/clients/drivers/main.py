@@ -50,6 +50,20 @@ def forward(id, watch):
         send(id, {"event": event.kind, **fields(event)})
 
 
+def follow(id, prefix):
+    """Sends the whole cache after each change."""
+
+    def report(*_):
+        with reporting:
+            if id in handles:
+                entries = [fields(entry) for entry in handles[id].entries()]
+                send(id, {"event": "state", "entries": entries})
+
+    reporting = threading.Lock()
+    handles[id] = client.cache(prefix, change=report)
+    report()
+
+
 def run(id, request):
     key, value, expect = (b64decode(request.get(name, "")) for name in ("key", "value", "expect"))
     durations = {"ttlMs": "ttl", "waitMs": "wait", "maxAgeMs": "max_age"}
@@ -68,6 +82,16 @@ def run(id, request):
             return {"ok": client.add(key, request["delta"]).ok}
         case "txn":
             return {"ok": client.txn([Check(key, None)], [Put(key, value)]).ok}
+        case "putGuarded":
+            return {"ok": client.txn([handles[request["handle"]].check], [Put(key, value)]).ok}
+        case "putPair":
+            return {"ok": client.txn([], [Put(key + name, value) for name in (b"a", b"b")]).ok}
+        case "update":
+            return fields(client.update(key, lambda count: str(int(count or 0) + 1)))
+        case "register":
+            releases[id] = client.register(key, value, **options).close
+        case "cache":
+            follow(id, key)
         case "list":
             entries = client.list(key, read=request.get("read"), **options)
             return {"entries": [fields(entry) for entry in entries]}
@@ -76,7 +100,8 @@ def run(id, request):
         case "leader":
             return {"value": client.leader(key)}
         case "lock":
-            return hold(id, client.lock(key, ordered=request.get("ordered", False), **options))
+            kind = {name: request[name] for name in ("ordered", "limit") if name in request}
+            return hold(id, client.lock(key, **kind, **options))
         case "elect":
             return hold(id, client.elect(key, value, **options))
         case "isValid":

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import {
+  type Cache,
   createClient,
   fromWire,
   type LockHandle,
@@ -19,7 +20,7 @@ const client = createClient({
   cert: read(certFile),
   key: read(keyFile),
 });
-const handles = new Map<unknown, { isValid?(): boolean; release(): unknown }>();
+const handles = new Map<unknown, { held?: LockHandle; release(): unknown }>();
 
 const send = (id: number, reply: object) => console.log(JSON.stringify({ id, ...reply }));
 const decode = (text = "") => Buffer.from(text, "base64");
@@ -34,7 +35,7 @@ const encodeEntry = (
 });
 
 function hold(id: number, held: LockHandle, release: () => unknown): object {
-  handles.set(id, { isValid: () => held.isValid(), release });
+  handles.set(id, { held, release });
   held.signal.addEventListener("abort", () => send(id, { event: "lost" }));
   return { token: held.token };
 }
@@ -45,6 +46,16 @@ function watch(id: number, prefix: Buffer): object {
   void (async () => {
     for await (const { event, data } of events) send(id, { event, ...encodeEntry(data) });
   })();
+  return {};
+}
+
+/** Sends the whole cache after each change. */
+async function follow(id: number, prefix: Buffer): Promise<object> {
+  const report = () =>
+    cache && send(id, { event: "state", entries: [...cache.entries()].map(encodeEntry) });
+  let cache: Cache | undefined;
+  cache = await client.cache(prefix, { change: report });
+  report();
   return {};
 }
 
@@ -70,6 +81,24 @@ async function run(id: number, request: Request): Promise<object> {
       const { results } = await client.txn({ checks, commands: [{ kind: "set", key, value }] });
       return { ok: results[0].ok };
     }
+    case "putGuarded": {
+      const checks = [handles.get(handle).held.check];
+      const { results } = await client.txn({ checks, commands: [{ kind: "set", key, value }] });
+      return { ok: results[0].ok };
+    }
+    case "putPair": {
+      const commands = ["a", "b"].map((name) => ({ kind: "set", key: `${key}${name}`, value }));
+      return { ok: (await client.txn({ checks: [], commands })).results[0].ok };
+    }
+    case "update":
+      return encodeEntry(await client.update(key, (count) => `${Number(count) + 1}`));
+    case "register": {
+      const registration = await client.register(key, value, options);
+      handles.set(id, { release: () => registration.close() });
+      return {};
+    }
+    case "cache":
+      return follow(id, key);
     case "list": {
       const { entries } = await client.list({ prefix: key, ...(options as { read?: "local" }) });
       return { entries: entries.map(encodeEntry) };
@@ -108,7 +137,7 @@ async function run(id: number, request: Request): Promise<object> {
       for await (const name of client.leader(key)) return { value: encode(name) };
       return {};
     case "isValid":
-      return { ok: handles.get(handle)?.isValid?.() };
+      return { ok: handles.get(handle)?.held?.isValid() };
     case "release":
       try {
         await handles.get(handle)?.release();
