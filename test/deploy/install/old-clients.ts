@@ -6,12 +6,15 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import * as today from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { buildDrivers, languages } from "../../faults/clients/driver.ts";
 import { startCluster } from "../../support/cluster.ts";
+import { createTurns } from "../../support/turns.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
+import { ofClient, ofDriver, takeTurn } from "./contenders.ts";
 import { builtAt, clientOf, releases } from "./releases.ts";
 
 /** The commit on the command line, or else the previous release. */
@@ -102,29 +105,27 @@ const scenarios = {
     );
   },
   async "ordered locks"({ old, current, prefix }) {
-    const name = `${prefix}lock`;
-    const tokens = [];
+    const turns = createTurns(`${prefix}lock`);
     const waiters = [];
-    await old.lock(name, { ordered: true }, async ({ token }) => {
-      tokens.push(token);
-      // Each client follows itself and the other one.
-      for (const [nth, client] of [current, old, old, current, current, old].entries()) {
-        waiters.push(
-          client.lock(name, { ordered: true }, async (held) => {
-            assert.ok(held.token > tokens.at(-1));
-            assert.equal(await valueAt(client, `${prefix}served`), nth === 0 ? null : `${nth}`);
-            tokens.push(held.token);
-            await client.put(`${prefix}served`, `${nth + 1}`);
-          }),
-        );
+    // The old clients have a queue of their own, and the order holds within each queue.
+    const clients = [current, old, old, current, current, old];
+    const nameOf = (client, nth) => `${client === old ? "old" : "new"} ${nth}`;
+    await takeTurn(turns, ofClient("first", old), { ordered: true }, async () => {
+      for (const [nth, client] of clients.entries()) {
+        const contender = ofClient(nameOf(client, nth), client);
+        waiters.push(takeTurn(turns, contender, { ordered: true }, () => sleep(20)));
         await until(
           `waiter ${nth} is in the queue`,
-          async () => (await old.lockStatus(name)).waiters.length > nth,
+          async () => (await old.lockStatus(turns.name)).waiters.length > nth,
         );
       }
-      assert.equal(tokens.length, 1);
     });
     await Promise.all(waiters);
+    const served = turns.served.map(({ who }) => who);
+    for (const build of ["old", "new"]) {
+      const isOfBuild = (name) => name.startsWith(build);
+      assert.deepEqual(served.filter(isOfBuild), clients.map(nameOf).filter(isOfBuild));
+    }
   },
   async "lists that name no read mode"({ old, current, prefix }) {
     for (let written = 1; written <= 20; written++) {
@@ -208,6 +209,63 @@ async function compete({ old, others, key }, ordered) {
   await Promise.all([old, ...others].map(takeTurns));
 }
 
+/**
+ * All contenders loop on one name, until each of `fair` has had some turns. The others may starve
+ * meanwhile, but must be served once the loops end.
+ */
+async function saturate(client, name, contenders, fair) {
+  const turns = createTurns(name);
+  const counts = new Map(contenders.map((each) => [each, 0]));
+  let isOver = false;
+  const loops = Promise.all(
+    contenders.map(async (each) => {
+      for (; !isOver; counts.set(each, counts.get(each) + 1))
+        await takeTurn(turns, each, each.kind, () => sleep(10));
+    }),
+  );
+  const hasTurns = () => fair.every((each) => counts.get(each) >= 3);
+  await Promise.race([loops, until("the queue is served", hasTurns)]).finally(() => {
+    isOver = true;
+  });
+  await loops;
+  await until(
+    "the lock leaves no key",
+    async () => (await client.list({ prefix: name })).entries.length === 0,
+  );
+}
+
+/** Each contender with and without `ordered`. */
+const inBothKinds = (contenders, options = {}) =>
+  contenders.flatMap((each) =>
+    [false, true].map((ordered) => ({ ...each, kind: { ordered, ...options } })),
+  );
+
+/** `old` and `current` have a contender for each language, of which TypeScript is the first. */
+const saturatedScenarios = {
+  "old clients alone"({ client, name, old }) {
+    const contenders = inBothKinds(old);
+    // Only these wait in the servers' queue.
+    const fair = contenders.slice(2).filter(({ kind }) => kind.ordered);
+    return saturate(client, name, contenders, fair);
+  },
+  "old and new clients"({ client, name, old, current }) {
+    const fair = inBothKinds(current);
+    return saturate(client, name, [...inBothKinds(old), ...fair], fair);
+  },
+  "old and new semaphores"({ client, name, old: [typescript], current }) {
+    const fair = inBothKinds(current, { limit: 2 });
+    return saturate(client, name, [...inBothKinds([typescript], { limit: 2 }), ...fair], fair);
+  },
+  "old locks and new semaphores"({ client, name, old, current }) {
+    const fair = inBothKinds(current, { limit: 2 });
+    return saturate(client, name, [...inBothKinds(old), ...fair], fair);
+  },
+  "old semaphores and new locks"({ client, name, old: [typescript], current }) {
+    const fair = inBothKinds(current);
+    return saturate(client, name, [...inBothKinds([typescript], { limit: 2 }), ...fair], fair);
+  },
+};
+
 test("the clients of the previous release", async (t) => {
   const checkout = builtAt(release);
   const library = await import(clientOf(checkout));
@@ -227,13 +285,25 @@ test("the clients of the previous release", async (t) => {
     startToday(t, language, { endpoints: [cluster.api(2 + (nth % 2)).url] }),
   );
   const start = await buildDrivers(checkout);
-  for (const language of ["Python", "Go"] as const) {
-    const old = start(t, language, { endpoints: [cluster.api(1).url] });
+  const released = languages.map((each) => start(t, each, { endpoints: [cluster.api(1).url] }));
+  for (const old of released.slice(1)) {
+    const { language } = old;
     for (const [name, run] of Object.entries(driverScenarios)) {
       const key = `${language}/${name}/`;
       await t.test(`${language}: ${name}`, () => run({ old, others, key }));
       count++;
     }
+  }
+  for (const [name, run] of Object.entries(saturatedScenarios)) {
+    await t.test(`a saturated lock: ${name}`, { timeout: 3 * hangTimeoutMs }, () =>
+      run({
+        client: current,
+        name: `saturated/${name}/`,
+        old: released.map((driver) => ofDriver("old", driver)),
+        current: others.map((driver) => ofDriver("new", driver)),
+      }),
+    );
+    count++;
   }
   reportCounts({ scenarios: count });
 });

@@ -3,11 +3,12 @@
  * release step `upgrade`: a rolling upgrade of a real build, by default the previous release on
  * Redis, with three voters and no learner. With several servers in a datacenter, both builds
  * serve from one store for a while. Every process is restarted from this build, back from the
- * earlier one, and from this one again. Then the cluster gets the newest format and a lock.
- * Meanwhile programs with the earlier client library and with this one read, write and take ordered
- * locks at every datacenter: no request may fail, no acknowledged write may be lost, and
- * `epoxy verify` must find no difference. A datacenter joins and leaves under each build, and its
- * addition begins before each upgrade.
+ * earlier one, and from this one again. Then the cluster gets the newest format.
+ * Meanwhile programs with the earlier client library and with this one read and write at every
+ * datacenter: no request may fail, no acknowledged write may be lost, and `epoxy verify` must find
+ * no difference. The earlier clients in all three languages take locks throughout, and those of
+ * this build join them while all servers are new. A datacenter joins and leaves under each build,
+ * and its addition begins before each upgrade.
  */
 
 import assert from "node:assert/strict";
@@ -38,6 +39,7 @@ const datacenters = [...voters, ...learners];
 const folder = mkdtempSync(join(tmpdir(), "epoxy-upgrade-"));
 const place = join(folder, "installed");
 const program = join(place, "cli", "epoxy.mjs");
+const endings: (() => unknown)[] = [];
 let cluster: TestCluster | null = null;
 try {
   const earlier = builtAt(commit);
@@ -52,7 +54,15 @@ try {
   for (const learner of learners) await untilReady(cluster, learner, 1);
   const libraries = [createClient, (await import(clientOf(earlier))).createClient];
   const load = startLoad(cluster, libraries);
-  const locks = await startLocks(load.clients);
+  const locks = await startLocks(
+    { after: (end) => endings.push(end) },
+    {
+      earlier,
+      clients: load.clients[1],
+      // The first clients prefer a learner, if there is one.
+      endpointsOf: (nth) => endpointsAt(cluster, learners[nth] ?? voters[nth]),
+    },
+  );
   await locks.progress();
   let lastId = datacenters.length;
   const begin = () => beginAddition(cluster, program, ++lastId);
@@ -65,12 +75,14 @@ try {
     const isRollback = from === earlier;
     // A rollback finds the coordinator busy in the runs with learners, and idle in the others.
     let addition = isRollback && learners.length === 0 ? null : await begin();
+    await locks.admitNewClients(false);
     install(from);
     for (const datacenter of order) {
       await restart(cluster, datacenter, load.answered);
       await locks.progress();
     }
     console.log(`all processes are of ${name}: ${load.answered()} requests so far`);
+    await locks.admitNewClients(!isRollback);
     if (addition === null) await untilCoordinatorResponds(cluster);
     addition ??= await begin();
     await addition.finish();
@@ -90,10 +102,6 @@ try {
       bodyOf<{ format: number }>(upgraded, 200).format === defaultFormats.newest
     );
   });
-  const client = createClient({ endpoints: [api(2).url] });
-  await client.lock("a lock", {}, async ({ isValid }) => assert.ok(isValid()));
-  await client.close();
-  await locks.progress();
   const turns = await locks.stop();
   const written = await load.stop();
   for (const [key, value] of written)
@@ -112,10 +120,11 @@ try {
   }
   await assertVerified(program, api(1), datacenters);
   console.log(
-    `format ${defaultFormats.newest} and a lock; ${load.answered()} requests and ${turns} turns at an ordered lock succeeded, and none failed`,
+    `format ${defaultFormats.newest}; ${load.answered()} requests and ${turns} turns at a lock succeeded, and none failed`,
   );
   reportCounts({ requests: load.answered(), locks: turns });
 } finally {
+  for (const end of endings) await end();
   await cluster?.end();
   if (process.env["EPOXY_TEST_KEEP"] === undefined)
     rmSync(folder, { recursive: true, force: true });
@@ -166,24 +175,27 @@ function untilReady({ api }: TestCluster, datacenter: number, server: number) {
   );
 }
 
+/** The datacenter, and then the other voters. */
+function endpointsAt({ api }: TestCluster, datacenter: number): string[] {
+  const rotated = voters.map((_, i) => ((datacenter - 1 + i) % voters.length) + 1);
+  return [...new Set([datacenter, ...rotated])].map((each) => api(each).url);
+}
+
 /**
  * At each datacenter one program with each of these client libraries. Those at a learner read from
  * it, and write at the voters.
  */
-function startLoad({ api }: TestCluster, libraries: readonly (typeof createClient)[]) {
+function startLoad(cluster: TestCluster, libraries: readonly (typeof createClient)[]) {
   const written = new Map<string, string>();
-  const clients: Client[] = [];
+  const clients = libraries.map((): Client[] => []);
   let responded = 0;
   let isOver = false;
   const programs = datacenters.flatMap((datacenter) =>
     libraries.map(async (create, library) => {
-      const endpoints = [0, 1, 2].map((i) => api(((datacenter - 1 + i) % 3) + 1).url);
-      const atLearner = learners.includes(datacenter) && {
-        endpoints: [api(datacenter).url, ...endpoints],
-        readFromLearners: true,
-      };
+      const endpoints = endpointsAt(cluster, datacenter);
+      const atLearner = learners.includes(datacenter) && { readFromLearners: true };
       const client = create({ endpoints, timeoutMs: 20_000, maxAttempts: 50, ...atLearner });
-      clients.push(client);
+      clients[library].push(client);
       for (let i = 0; !isOver; i++, responded++) {
         const key = `upgrade/${datacenter}/${library}/${i % keysEach}`;
         if (i % 30 === 2) await client.list({ prefix: `upgrade/${datacenter}/` });
@@ -204,6 +216,7 @@ function startLoad({ api }: TestCluster, libraries: readonly (typeof createClien
   // `stop` reports what failed.
   all.catch(() => undefined);
   return {
+    /** By library, and then by datacenter. */
     clients,
     answered: () => responded,
     async stop(): Promise<ReadonlyMap<string, string>> {
