@@ -130,7 +130,7 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
           (await Promise.all(holders.map(({ prints }) => prints(/slot (\d)/)))).sort(),
           [0, 1],
         );
-        const waiter = lock(["--owner", "third", ...args]);
+        const waiter = lock(["--owner", "third", ...args.filter((arg) => arg !== "--ordered")]);
         await eventually(
           "it waits",
           hangTimeoutMs,

@@ -86,10 +86,10 @@ export async function purging(t: TestContext, { hasLearner = false } = {}) {
   return { cluster, app, url, client, untilPurged, laggingLearner };
 }
 
-export async function restored(t: TestContext, backup: Buffer) {
+export async function restored(t: TestContext, backup: Buffer, options = {}) {
   const cluster = await createMemoryCluster({ datacenters: 1 });
   t.after(() => cluster.stop());
-  await restoreInto(cluster, { name: "the backup", read: () => Readable.from([backup]) });
+  await restoreInto(cluster, { name: "the backup", read: () => Readable.from([backup]) }, options);
   await cluster.begin();
   return { cluster, ...(await serve(t, cluster)) };
 }

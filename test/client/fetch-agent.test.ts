@@ -151,3 +151,18 @@ test("the fifth open stream to one origin warns of the browser's connection limi
   await open();
   assert.equal(warn.mock.callCount(), 1);
 });
+
+test("the poll of a lock's waiter counts towards that limit while it is open", async (t) => {
+  const url = await serve(t, (request, response) => request.url === "/ends" && response.end());
+  const warn = t.mock.method(console, "warn", () => undefined);
+  const poll = (path: string) =>
+    exchange(
+      { agent: createAgent(), runtime: systemRuntime },
+      { method: "POST", url: url + path, headers: {}, isLongPoll: true, ...limits },
+    );
+  await poll("/ends");
+  for (let i = 0; i < 4; i++) poll("/waits").catch(() => {});
+  assert.equal(warn.mock.callCount(), 0);
+  poll("/waits").catch(() => {});
+  assert.equal(warn.mock.callCount(), 1);
+});

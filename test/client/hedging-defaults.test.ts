@@ -73,14 +73,14 @@ test("CLIENT 7a: a local read after a hedged one succeeds in time without a quor
   assert.equal(await client.count({ read: "local" }), 2);
 });
 
-/** Delays the first server until a waiter in the background has left it. */
+/** Delays the first server until a `leader` call in the background has left it. */
 async function moveByWaiter(client, before): Promise<void> {
   before[1] = () => sleep(600);
   await client.leader("primary").next();
   before[1] = null;
 }
 
-test("CLIENT 7a: a client lists its own writes when a waiter moves it, and when it returns", async (t) => {
+test("CLIENT 7a: a client lists its own writes when an observer moves it, and when it returns", async (t) => {
   const { cluster, warm, before, sent } = await hedgingStage(t);
   const client = await warm();
   cluster.intercept(({ from, to, request }) =>
@@ -98,7 +98,7 @@ test("CLIENT 7a: a client lists its own writes when a waiter moves it, and when 
   assert.deepEqual([...writtenAt], [2, 1]);
 });
 
-test("CLIENT 7a: a watch loses no event when a waiter moves the client", async (t) => {
+test("CLIENT 7a: a watch loses no event when an observer moves the client", async (t) => {
   const { warm, before, sent } = await hedgingStage(t);
   const client = await warm();
   const events = client.watch({ key: "k", gapFirst: true });

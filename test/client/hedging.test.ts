@@ -35,25 +35,27 @@ for (const fault of ["frozen", "partitioned"] as const) {
   });
 
   for (const options of [{}, { ordered: true }, { limit: 2 }])
-    test(`CLIENT 10: a waiter with the options ${JSON.stringify(options)} leaves a ${fault} server`, async (t) => {
+    test(`a waiter with the options ${JSON.stringify(options)} leaves a ${fault} server within a poll and an attempt, however long its timeout is`, async (t) => {
       const { warm, faults, other } = await hedgingStage(t);
-      const client = await warm();
+      const client = await warm({ timeoutMs: 60_000 });
       const [holder] = await times(options.limit ?? 1, () => hold(other, "job", options));
       const waiting = hold(client, "job", options);
       await sleep(1_000);
       faults[fault]();
-      await other.put("result", "of the last holder");
       await holder.release();
-      await assertWithin(600, waiting);
-      assert.deepEqual(keysOf(await client.list({ prefix: "result", read: "local" })), ["result"]);
+      // The poll in flight ends after 1,250 ms, and the next one times out after 4,333 ms.
+      await assertWithin(5_700, waiting);
     });
 }
 
 test("CLIENT 10: without a fault, a standby costs one watch and one read, however long the wait", async (t) => {
   const { warm, other, sent, watched } = await hedgingStage(t);
-  await hold(other, "job");
+  await other.elect("job", "leader", { ttlMs: 3_600_000 });
   const costOf = async (hedge) => {
-    await assert.rejects(hold(await warm({ hedge }), "job", { waitMs: 8_000 }), { code: "held" });
+    const leaders = (await warm({ hedge })).leader("job");
+    await leaders.next();
+    await Promise.race([leaders.next(), sleep(8_000)]);
+    await leaders.return(undefined);
     await sleep(100);
     return { sent: [...sent], watched: watched.splice(0) };
   };

@@ -21,7 +21,7 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { virtualNetwork } from "../support/virtual-network.ts";
-import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 /** No lease expires or is renewed within a test, so neither can explain what the test sees. */
@@ -162,10 +162,8 @@ describe("a waiter", () => {
     const leaders = observe(observer, "primary");
     const elected = standby.elect("primary", "tokyo", { ...long, waitMs: 60_000 });
     await until(
-      "both watch",
-      () =>
-        proxy.seen.filter((request) => request.includes("/v1/watch")).length >= 2 &&
-        leaders.length > 0,
+      "both wait",
+      () => proxy.seen.some((request) => request.endsWith("/acquire")) && leaders.length > 0,
     );
     await virtualClock.sleep(500);
     cluster.isolate(1);
@@ -191,8 +189,9 @@ describe("a waiter", () => {
       onRetry: (error) => retries.push(error),
     });
     await until("it retries the grant", () => retries.length >= 3);
+    proxy.fault = (request) => (/watch|acquire/.test(request) ? 429 : "none");
+    await until("it retries the poll", () => retries.some(({ status }) => status === 429));
     proxy.fault = (request) => (request.includes("/v1/watch") ? 429 : "none");
-    await until("it retries the watch", () => retries.some(({ status }) => status === 429));
     await leadership.release();
     assert.ok((await elected).isValid());
     await until("the observer knows", () => leaders.at(-1) === "tokyo");
@@ -223,21 +222,21 @@ describe("a waiter", () => {
   });
 
   test("does not wait for itself when the response to its write is lost", async (t) => {
-    // The key is held at first, so that this write is not sent with the grant.
+    // The key is held at first, so that the grant does not acquire it.
     const { at, connect, urlOf } = await stage(t);
     const holder = await at(1).elect("primary", "tokyo", long);
     const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
-    let writes = 0;
+    let polls = 0;
     proxy.fault = (request) =>
-      request === "POST /v1/proposals" && ++writes <= 2 ? "loseResponse" : "none";
+      request.endsWith("/acquire") && ++polls <= 2 ? "loseResponse" : "none";
     const elected = connect([proxy.url], { maxAttempts: 1 }).elect("primary", "paris", {
       ...long,
       waitMs: 30_000,
     });
-    await until("it waits", () => proxy.seen.some((request) => request.includes("/v1/watch")));
+    await until("it waits", () => polls > 0);
     await holder.release();
     const leadership = await elected;
-    assert.deepEqual([leadership.token, leadership.isValid(), writes], [3, true, 3]);
+    assert.deepEqual([leadership.token, leadership.isValid(), polls], [3, true, 3]);
   });
 
   test("is warned when the key has no lease and will never be free", async (t) => {
@@ -254,21 +253,13 @@ describe("a waiter", () => {
     assert.equal(await client.lock("primary", { onRetry }, () => "ran"), "ran");
   });
 
-  test("has no place in a queue: a later client may pass it, and it gets the lock afterwards", async (t) => {
+  test("is not hedged on a second connection to its only endpoint", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const worker = at(1);
-    const proxy = await startFaultyProxy(t, urlOf(2), { network: virtualNetwork });
-    const first = await worker.elect("job", "first", long);
-    const resumed = new AbortController();
-    proxy.beforeResponse = (request) =>
-      request.includes("/v1/watch") && virtualClock.sleep(60_000, resumed.signal);
-    const waiter = connect([proxy.url]).elect("job", "waiter", long);
-    await until("it waits", () => proxy.seen.some((request) => request.includes("/v1/watch")));
-    await first.release();
-    const second = await worker.elect("job", "second", { ...long, waitMs: 0 });
-    resumed.abort();
-    await second.release();
-    assert.ok((await waiter).token > second.token);
+    await at(2).elect("job", "first", long);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
+    const waiting = connect([proxy.url]).elect("job", "next", { ...long, waitMs: 2_000 });
+    await assert.rejects(waiting, { code: "held" });
+    assert.equal(proxy.seen.filter((request) => request.endsWith("/acquire")).length, 1);
   });
 
   test("is refused a waitMs or ttlMs that is not a number", async (t) => {
@@ -282,6 +273,41 @@ describe("a waiter", () => {
       message: /ttlMs .* type string/,
     });
     assert.equal(await client.get("job"), null);
+  });
+});
+
+describe("a server of 0.7.0", () => {
+  /** It lacks the path of the first request, and a field of the poll. */
+  function oldServer(t: TestContext) {
+    return virtualStub(t, ({ url }) =>
+      url.endsWith("/acquire")
+        ? { status: 400, body: { error: { code: "badRequest", unknownField: "limit" } } }
+        : { status: 404, body: { error: { code: "notFound", path: url } } },
+    );
+  }
+
+  test("is passed over for the next endpoint, also by a waiter", async (t) => {
+    const { at, connect, urlOf } = await stage(t);
+    const first = await at(1).elect("job", "first", long);
+    const old = oldServer(t);
+    const next = connect([old.url, urlOf(2)]).elect("job", "next", long);
+    await until("it polls", () => old.seen.some(({ url }) => url.endsWith("/acquire")));
+    await first.release();
+    assert.ok((await next).token > first.token);
+  });
+
+  test("at every endpoint ends a call after one request to each, with the release in the error", async (t) => {
+    const servers = [oldServer(t), oldServer(t)];
+    const client = virtualClient(t, { endpoints: servers.map(({ url }) => url) });
+    await assert.rejects(client.elect("job", "me"), {
+      name: "NothingHappened",
+      code: "serverTooOld",
+      message: /newer than 0\.7\.0: upgrade the servers/,
+    });
+    const requests = servers.flatMap(({ seen }) =>
+      seen.filter(({ url }) => url.startsWith("/v1/")),
+    );
+    assert.equal(requests.length, 2);
   });
 });
 

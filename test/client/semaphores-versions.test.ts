@@ -20,7 +20,6 @@ for (const limit of [1, 2]) {
     );
     const first = hold(client, "job", { ...options, owner: "a" });
     await queued(client, "job", ["a"]);
-    // The tail has the lease of the latest waiter, so it is deleted when this one leaves.
     await assert.rejects(hold(client, "job", { ...options, waitMs: 1_000 }), { code: "held" });
     await queued(client, "job", ["a"]);
     await untilPurged("job/.lock/tail");

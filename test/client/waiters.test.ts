@@ -9,7 +9,7 @@ import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
-import { hold } from "./holding.ts";
+import { hold, queued } from "./holding.ts";
 
 function rethrow(error: Error): never {
   throw error;
@@ -56,7 +56,7 @@ async function contend(
   return result;
 }
 
-describe("unordered waiters", () => {
+describe("waiters", () => {
   for (const options of [{}, { limit: 2 }])
     test(`of one client cost a constant number of requests each, with the options ${JSON.stringify(options)}`, async (t) => {
       const few = await contend(t, { ...options, calls: 6 });
@@ -64,11 +64,9 @@ describe("unordered waiters", () => {
       assert.ok(many.requestsPerCall < 1.5 * few.requestsPerCall, JSON.stringify({ few, many }));
     });
 
-  test("of several clients send nothing if they see another client win during their jitter", async (t) => {
+  test("of several clients send a few requests each, however many releases they wait through", async (t) => {
     const { requestsPerCall } = await contend(t, { calls: 20, clients: 20 });
-    // A call waits through ten releases on average, and each attempt that it loses costs a write, a
-    // watch and a read.
-    assert.ok(requestsPerCall < 24, `${requestsPerCall} requests for each call`);
+    assert.ok(requestsPerCall < 6, `${requestsPerCall} requests for each call`);
   });
 
   test("of one client fill a large semaphore in parallel", async (t) => {
@@ -94,7 +92,7 @@ describe("unordered waiters", () => {
   for (const options of [{}, { limit: 2 }])
     test(`keep their own deadline, signal and onRetry, and pass the turn on, with the options ${JSON.stringify(options)}`, async (t) => {
       const { client, connect } = await stage(t);
-      const holder = await hold(connect(), "job");
+      await hold(connect(), "job");
       const first = new AbortController();
       const third = new AbortController();
       const given = [
@@ -122,8 +120,21 @@ describe("unordered waiters", () => {
         await until("another call ends", () => ended.length > before);
       }
       assert.deepEqual(ended, ["2 aborted", "1 held", "3 held", "0 aborted", "4 acquired"]);
-      await holder.release();
     });
+
+  test("of one client move up at once when an earlier one has lost its lease", async (t) => {
+    const { client, connect } = await stage(t);
+    const holder = await hold(connect(), "job");
+    void hold(client, "job", { owner: "a" }).catch(() => {});
+    await queued(client, "job", ["a"]);
+    const second = hold(client, "job", { owner: "b" });
+    await queued(client, "job", ["a", "b"]);
+    await client.revokeLease((await client.lockStatus("job")).waiters[0].lease);
+    await queued(client, "job", ["b", "a"]);
+    const startMs = virtualClock.monotonicMs();
+    await Promise.all([holder.release(), second]);
+    assert.ok(virtualClock.monotonicMs() - startMs < 500);
+  });
 
   test("all end when their client is closed", async (t) => {
     const { client, connect } = await stage(t);

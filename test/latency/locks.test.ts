@@ -1,56 +1,73 @@
-/** What a contended lock costs, in round trips to the nearest quorum (R) and in proposals. */
+/** What a lock costs, in round trips to the nearest quorum (R). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { hold } from "../client/holding.ts";
-import { serve } from "./clients.ts";
-import { inScene } from "./scene.ts";
+import { hold, onLockStage } from "./lock-stage.ts";
 
-const ttlMs = 3_600_000;
+function within(t, { quorumMs }, bound: number) {
+  return (what: string, ms: number) => {
+    const trips = ms / quorumMs(1);
+    t.diagnostic(`${what}: ${trips.toFixed(2)} R`);
+    assert.ok(trips <= bound, `${what} took ${trips} R`);
+  };
+}
 
-test("a lock passes to another region within 2.9 R, and among 12 rivals within 3 R", (t) =>
-  inScene({}, async (scene) => {
-    const { connect } = await serve(scene);
-    const clients = Array.from({ length: 12 }, (_, i) => connect(1 + (i % 3)));
-    await Promise.all(clients.map((client) => client.get("connects")));
-    const assertWithin = (what, ms, bound) => {
-      const trips = ms / scene.quorumMs(1);
-      t.diagnostic(`${what}: ${trips.toFixed(2)} R`);
-      assert.ok(trips <= bound, `${what} took ${trips} R`);
-    };
-    for (const ordered of [false, true]) {
-      const name = ordered ? "an ordered lock" : "a lock";
-      const first = await hold(clients[0], name, { ordered });
-      const waiting = hold(clients[1], name, { ordered });
-      await scene.sleep(1_000);
-      const handOverMs = await scene.timed(() => Promise.all([first.release(), waiting]));
-      assertWithin(`the hand-over of ${name}`, handOverMs, 2.9);
-      const take = (client) => client.lock(name, { ordered, ttlMs }, () => {});
-      const rivals = clients.map((client) => take(client).then(() => take(client)));
-      await scene.sleep(3_000);
-      const second = await waiting;
-      const allMs = await scene.timed(() => Promise.all([second.release(), ...rivals]));
-      assertWithin(`each holder of ${name}`, allMs / (2 * rivals.length), 3);
+test("a free lock of any kind is acquired in 1.05 R, and released in 1.05 R", (t) =>
+  onLockStage({}, async (stage) => {
+    const { ca, timed, sleep } = stage;
+    const assertCost = within(t, stage, 1.05);
+    for (const [kind, take] of Object.entries({
+      "a lock": () => hold(ca),
+      "an ordered lock": () => hold(ca, { ordered: true }),
+      "a semaphore": () => hold(ca, { limit: 5 }),
+      "an ordered semaphore": () => hold(ca, { limit: 5, ordered: true }),
+      "a leadership": () => ca.elect("job", "me"),
+    })) {
+      const taking = take();
+      assertCost(`acquiring ${kind}`, await timed(() => taking));
+      await sleep(200);
+      assertCost(`releasing ${kind}`, await timed((await taking).release));
+      await sleep(200);
     }
-    await Promise.all(clients.map((client) => client.close()));
   }));
 
-test("waiters write without jitter only until they have lost a race", (t) =>
-  inScene({ voters: ["CA"] }, async (scene) => {
-    const { connect } = await serve(scene);
-    const clients = Array.from({ length: 20 }, () => connect(1));
-    const first = await hold(clients[0], "job");
-    const replica = scene.replicaAt(1);
-    const { propose } = replica;
-    let writes = 0;
-    replica.propose = (input) => {
-      writes++;
-      return propose(input);
+test("a call joins the queue of a held lock in 1.2 R", (t) =>
+  onLockStage({}, async (stage) => {
+    const { ca, va, timed, sleep } = stage;
+    await hold(va);
+    await sleep(200);
+    void hold(ca);
+    const joined = async () => {
+      while ((await ca.list({ prefix: "job/", read: "local" })).entries.length === 0)
+        await sleep(5);
     };
-    const waiters = clients.map((client) => client.lock("job", { ttlMs }, () => scene.sleep(150)));
-    await scene.sleep(500);
-    await Promise.all([first.release(), ...waiters]);
-    t.diagnostic(`${writes} writes for ${waiters.length} waiters`);
-    // Each writes at the first release and when it wins. Without jitter there would be 210 writes.
-    assert.ok(writes >= waiters.length && writes <= 3 * waiters.length, `${writes} writes`);
-    await Promise.all(clients.map((client) => client.close()));
+    within(t, stage, 1.2)("joining", await timed(joined));
   }));
+
+test("a single attempt is refused in 1.05 R, even while a write to another key is stuck", (t) =>
+  onLockStage({}, async (stage) => {
+    const { ca, va, eu, timed, sleep, serverAt, nowMs } = stage;
+    await hold(va);
+    await sleep(300);
+    eu.put("other", "stuck").catch(() => {});
+    await sleep(50);
+    serverAt(3).pausedUntilMs = nowMs() + 60_000;
+    await sleep(60);
+    const attempt = () => assert.rejects(hold(ca, { waitMs: 0 }), { code: "held" });
+    within(t, stage, 1.05)("the refusal", await timed(attempt));
+  }));
+
+for (const [kind, ordered, bound] of [
+  ["a lock", false, 2.9],
+  ["an ordered lock", true, 1.9],
+])
+  test(`${kind} passes to another region within ${bound} R`, (t) =>
+    onLockStage({}, async (stage) => {
+      const { ca, va, timed, sleep } = stage;
+      // Only a server at which a call has waited hands the lock over.
+      const [earlier, waiting] = [await hold(va), hold(ca, { ordered })];
+      await sleep(300).then(earlier.release);
+      const first = await waiting;
+      const next = hold(va, { ordered });
+      await sleep(1_000);
+      within(t, stage, bound)(kind, await timed(() => Promise.all([first.release(), next])));
+    }));

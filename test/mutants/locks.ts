@@ -189,4 +189,32 @@ export const locks: readonly Mutant[] = [
     "ordered",
     "server/locks: never makes a candidate",
   ),
+  mutant(
+    "locks: the check of a slot compares the version of the name",
+    "epoxy-client/src/locks/holdings.ts",
+    "= held.slot ?? held;",
+    "= held;",
+    "client/lock-check: other holders come and go",
+  ),
+  mutant(
+    "locks: the check compares the token",
+    "epoxy-client/src/locks/holdings.ts",
+    "expectVersion: version }",
+    "expectVersion: tokenBase + version }",
+    "client/lock-check: after a restore",
+  ),
+  mutant(
+    "locks: a poll is hedged",
+    "epoxy-client/src/transport/hedging.ts",
+    "what.isLongPoll === true",
+    "false",
+    "client/locks: is not hedged",
+  ),
+  mutant(
+    "locks: an old server ends a call that has another endpoint",
+    "epoxy-client/src/transport/transport.ts",
+    " || error.code === tooOldCode",
+    "",
+    "client/locks: is passed over",
+  ),
 ];

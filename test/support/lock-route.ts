@@ -1,11 +1,11 @@
-/** The requests with which the Python and Go clients wait for an ordered lock (LEASES 24a). */
+/** The request with which a program without a client library waits for an ordered lock. */
 import { jsonBody } from "../../epoxy-client/src/kv/commands.ts";
 import { type Call, jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
 
 export type Acquired = { ok: boolean; token: number; version: number };
 
-/** Sends one request through a TypeScript client's transport, which never uses this route. */
+/** Sends one request through a TypeScript client's transport. */
 export function sendAcquire(
   transport: Transport,
   lease: { readonly id: string },
