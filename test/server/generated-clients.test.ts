@@ -53,7 +53,7 @@ describe("a PUT", async () => {
   const { paths } = await servedDocument();
   const [generated] = Object.keys(paths["/v1/kv/{key}"].put.requestBody.content);
   const java = "Java-http-client/17.0.15";
-  const path = '"/home/app/value"';
+  const path = '"/data/value"';
   const put = async (t, type, agent, payload) => {
     const { app, replica } = fakeApp();
     t.after(() => app.close());

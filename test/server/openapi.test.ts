@@ -49,7 +49,6 @@ test("the schemas have only forms that generators translate well", async () => {
     const where = `${key}: ${JSON.stringify(schema)?.slice(0, 200)}`;
     assert.notEqual(key, "anyOf", where);
     if (schema?.type === "integer") assert.equal(schema.format, "int64", where);
-    if (schema?.type === "number") assert.equal(schema.format, "double", where);
     if (schema?.properties !== undefined || schema?.oneOf !== undefined)
       assert.ok(named.has(schema), `it needs a title: ${where}`);
     return schema;

@@ -24,9 +24,8 @@ export function convertSchema(schema: Schema, named: Record<string, Schema>): Sc
     schema.anyOf === undefined ? schema : convertUnion(schema, convert);
   const converted: Schema = {
     ...rest,
-    // Generators default to 32 bits, which is too few for versions, fencing tokens and tickets.
+    // Generators default to 32 bits, which is too few for versions and fencing tokens.
     ...(rest.type === "integer" && { format: "int64" }),
-    ...(rest.type === "number" && { format: "double" }),
     ...(items && { items: convert(items) }),
     ...(properties && {
       properties: Object.fromEntries(

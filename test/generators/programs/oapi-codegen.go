@@ -38,12 +38,12 @@ func main() {
 		}
 	}
 
-	lock := func() *AcquireResponse {
-		request := LockRequest{Key: key, Value: key, TtlMs: 600_000, WaitMs: new(0.0)}
+	lock := func() *LockAttempt {
+		request := LockRequest{Key: key, Value: key, TtlMs: 600_000, WaitMs: new(float32(0))}
 		return must(client.LockWithResponse(ctx, nil, request)).JSON200
 	}
 	held, refused := lock(), lock()
-	must(client.RevokeLeaseWithResponse(ctx, *held.Id, nil))
+	must(client.RevokeLeaseWithResponse(ctx, held.Id, nil))
 	fmt.Println("lock", refused.Ok, *lock().Token > *held.Token)
 
 	lease := must(client.GrantLeaseWithResponse(ctx, nil, GrantRequest{TtlMs: 600_000})).JSON200

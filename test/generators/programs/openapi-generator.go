@@ -43,13 +43,13 @@ func main() {
 	results := must(kv.Propose(ctx).Proposal(*epoxy.NewProposal(commands)).Execute()).Results
 	fmt.Println("proposal", *results[0].Value.Get().String, *results[1].Version)
 
-	lock := func() *epoxy.AcquireResponse {
+	lock := func() *epoxy.LockAttempt {
 		request := epoxy.NewLockRequest(binary.Key, text.Value, 600_000)
 		request.SetWaitMs(0)
 		return must(leases.Lock(ctx).LockRequest(*request).Execute())
 	}
 	held, refused := lock(), lock()
-	must(leases.RevokeLease(ctx, *held.Id).Execute())
+	must(leases.RevokeLease(ctx, held.Id).Execute())
 	fmt.Println("lock", refused.Ok, *lock().Token > *held.Token)
 
 	lease := must(leases.GrantLease(ctx).GrantRequest(*epoxy.NewGrantRequest(600_000)).Execute())

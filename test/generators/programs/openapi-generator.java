@@ -1,3 +1,4 @@
+import java.math.BigDecimal;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
@@ -59,7 +60,8 @@ class Main {
             .newValue(new StoredValue("y"));
     assert propose(new Command(swap)).get(0).getOk();
 
-    var request = new LockRequest().key(key("lock")).value(key("me")).ttlMs(600_000L).waitMs(0.0);
+    var request = new LockRequest().key(key("lock")).value(key("me")).ttlMs(600_000L);
+    request.setWaitMs(BigDecimal.ZERO);
     var held = leases.lock(request, null, null, null);
     var refused = leases.lock(request, null, null, null);
     leases.revokeLease(held.getId(), null, null);

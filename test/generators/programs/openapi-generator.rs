@@ -38,7 +38,7 @@ async fn grant(api: &Configuration, key: &str) -> models::GrantResponse {
     response.unwrap()
 }
 
-async fn lock(api: &Configuration) -> models::AcquireResponse {
+async fn lock(api: &Configuration) -> models::LockAttempt {
     let mut request = models::LockRequest::new(text("lock"), text("me"), 600_000);
     request.wait_ms = Some(0.0);
     let response = leases_api::lock(api, request, None, None, None).await;
@@ -86,7 +86,7 @@ async fn main() {
     }
 
     let (held, refused) = (lock(api).await, lock(api).await);
-    revoke(api, &held.id.unwrap()).await;
+    revoke(api, &held.id).await;
     let token = lock(api).await.token.unwrap();
     println!("lock {} {}", refused.ok, token > held.token.unwrap());
 
