@@ -16,6 +16,7 @@ import pytest
 from epoxy_kv import AsyncClient
 
 WRITE, GRANT, READ, WATCH = "/v1/proposals", "/v1/leases", "/v1/reads", "/v1/watch"
+LOCK, ACQUIRE, LIST = "/v1/locks", "/acquire", "/v1/kv"
 
 
 def until(condition):
@@ -96,6 +97,8 @@ class Handler(BaseHTTPRequestHandler):
             body = request.response = response.read()
         if isinstance(fault, Reply):
             return self.reply(fault)
+        if callable(fault):
+            body, fault = fault(body), None
         self.close_connection = fault is not None
         if fault == "hang":
             self.rfile.read(1)
@@ -140,7 +143,10 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Proxy(ThreadingHTTPServer):
-    """A fault is a `Reply`, or "drop", "truncate", "hang" or "drip", which all forward first."""
+    """A fault is a `Reply`, or "drop", "truncate", "hang" or "drip", which all forward first.
+
+    A function as a fault rewrites the response, or each event of a watch.
+    """
 
     request_queue_size = 256
 
@@ -162,7 +168,7 @@ class Proxy(ThreadingHTTPServer):
         return [request for request in self.requests if request.route.endswith(suffix)]
 
     def granted(self):
-        responses = [json.loads(r.response) for r in self.seen(GRANT) if r.response]
+        responses = [json.loads(r.response) for r in self.seen((GRANT, LOCK)) if r.response]
         return {response["id"] for response in responses if "id" in response}
 
     def disconnect(self):

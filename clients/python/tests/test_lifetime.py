@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from support import GRANT, WATCH, WRITE, until, unused_url
+from support import ACQUIRE, LOCK, WRITE, until, unused_url
 
 import epoxy_kv
 from epoxy_kv import AsyncClient, Client, NothingHappened, OutcomeUnknown
@@ -54,6 +54,8 @@ def test_close_leaves_no_task(proxy, key):
         async with AsyncClient([unused_url(), proxy.url], timeout=60) as db:
             await db.lock(key, ttl=600)
             await db.watch(key)
+            await db.cache(key)
+            await db.register(f"{key}/worker", "v")
             await db.put(f"{key}/ttl", "v", ttl=5)
         assert asyncio.all_tasks() == {asyncio.current_task()}
 
@@ -65,7 +67,7 @@ def test_close_ends_the_calls_of_other_threads(db, proxied, proxy, key):
     proxy.next[WRITE] = ["hang"]
     with db.lock(key, ttl=600), ThreadPoolExecutor() as pool:
         waiter, writer = pool.submit(proxied.lock, key), pool.submit(proxied.add, f"{key}/n")
-        until(lambda: proxy.seen(WATCH) and proxy.seen(WRITE))
+        until(lambda: proxy.seen(ACQUIRE) and proxy.seen(WRITE))
         proxied.close()
         errors = [(type(f.exception()), f.exception().code) for f in (waiter, writer)]
     assert errors == [(NothingHappened, "closed"), (OutcomeUnknown, "closed")]
@@ -117,7 +119,8 @@ def test_a_client_serves_one_event_loop():
 
 
 def test_an_open_client_does_not_block_the_exit(url, key):
-    finish(start("db = epoxy_kv.Client([url], timeout=60); db.lock(key); db.watch(key)", url, key))
+    calls = "db.lock(key); db.watch(key); db.cache(key); db.register(key + '/worker', 'v')"
+    finish(start(f"db = epoxy_kv.Client([url], timeout=60); {calls}", url, key))
 
 
 def test_a_client_works_after_the_main_thread_has_ended(db, url, key):
@@ -149,7 +152,7 @@ def test_a_keyboard_interrupt_leaves_no_lock(proxy, key):
         except KeyboardInterrupt:
             db.lock(key, wait=100)
     """
-    proxy.next[GRANT] = ["hang"]
+    proxy.next[LOCK] = ["hang"]
     process = start(script, proxy.url, key)
     until(proxy.granted)
     process.send_signal(signal.SIGINT)
@@ -179,6 +182,21 @@ def test_a_forked_child_leaves_its_parents_lock_alone(proxy, key):
     """
     finish(start(script, proxy.url, key))
     assert len(proxy.seen("/revoke")) == 1
+
+
+def test_a_forked_child_has_neither_the_cache_nor_the_registration(url, key):
+    script = """
+        with epoxy_kv.Client([url], timeout=60) as db:
+            with db.register(key, "v", ttl=600), db.cache(key) as cache:
+                if os.fork() == 0:
+                    try:
+                        cache.get(key)
+                    except RuntimeError:
+                        sys.exit()
+                    sys.exit("an inherited cache worked")
+                assert os.wait()[1] == 0 and db.get(key) == cache.get(key) == b"v"
+    """
+    finish(start(script, url, key))
 
 
 def test_a_forked_child_cannot_use_an_async_client(proxy, key):

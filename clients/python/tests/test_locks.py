@@ -1,4 +1,5 @@
 import asyncio
+import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -6,9 +7,10 @@ from contextlib import nullcontext
 
 import pytest
 from support import (
+    ACQUIRE,
     GRANT,
+    LOCK,
     READ,
-    WATCH,
     WRITE,
     Reply,
     cancel_at_each_step,
@@ -19,16 +21,15 @@ from support import (
 
 from epoxy_kv import (
     AsyncClient,
-    Client,
     LockLost,
     NothingHappened,
     OutcomeUnknown,
     Put,
     _leases,
     _locks,
+    _queue,
     _tasks,
     _transport,
-    _watch,
 )
 
 LONG = 600
@@ -90,7 +91,7 @@ def test_a_slow_grant_is_renewed_before_it_is_used(proxied, proxy, key, skip_tim
 def test_a_lock_that_was_written_but_not_renewed_has_an_unknown_outcome(
     db, proxied, proxy, key, skip_time
 ):
-    proxy.always = lambda r: skip_time(LONG) if r.route == GRANT else Reply(403, "forbidden")
+    proxy.always = lambda r: skip_time(LONG) if r.route == LOCK else Reply(403, "forbidden")
     with pytest.raises(OutcomeUnknown, match="forbidden"):
         proxied.lock(key, ttl=LONG)
     assert db.get(key) == b"locked"
@@ -101,7 +102,7 @@ def test_a_free_lock_takes_one_request_each_way(proxied, proxy, key, monkeypatch
     with proxied.lock(key, ttl=LONG) as lock:
         pass
     assert lock.release()
-    assert [r.route for r in proxy.requests] == [GRANT, f"/v1/leases/{lock.id}/revoke"]
+    assert [r.route for r in proxy.requests] == [LOCK, f"/v1/leases/{lock.id}/revoke"]
 
 
 def test_holders_exclude_each_other_and_leak_no_lease(proxied, proxy, url, key):
@@ -276,29 +277,6 @@ def test_close_releases_a_lock_whose_holder_does_not_stop(db, proxied, key):
         assert db.get(key) is None
 
 
-def test_the_waiters_of_one_client_take_turns(db, proxy, key, monkeypatch):
-    async def main():
-        async with AsyncClient([proxy.url], timeout=60) as client:
-
-            async def work():
-                async with client.lock(key, ttl=LONG):
-                    pass
-
-            with db.lock(key, ttl=LONG):
-                calls = asyncio.gather(*(work() for _ in range(20)))
-                await asyncio.to_thread(until, lambda: len(proxy.seen("/revoke")) == 20)
-                await asyncio.to_thread(until, lambda: proxy.seen(WATCH))
-                with pytest.raises(NothingHappened, match="held"):
-                    await client.lock(key, wait=0.1)
-                assert len(proxy.seen(WATCH)) == 1
-            await calls
-            assert not client._transport.turns
-
-    monkeypatch.setattr(_watch, "STALL_SECONDS", LONG)
-    asyncio.run(main())
-    assert len(proxy.seen(GRANT)) <= 3 * 20 + 1
-
-
 def test_stuck_calls_are_limited_and_delay_nothing_of_a_lock(db, proxy, key, skip_time):
     async def main():
         async with AsyncClient([proxy.url], timeout=6000) as client:
@@ -387,30 +365,44 @@ def test_a_lock_waits_for_the_holders_of_a_semaphore(db, proxied, proxy, key):
         db.txn([], [Put(key, "epoxy-semaphore:3"), slot])
         assert not db.reserve(key, "me")
         waiter = pool.submit(proxied.lock, key, ttl=LONG)
-        until(lambda: sum(bool(request.response) for request in proxy.seen(WRITE)) == 2)
+        until(lambda: proxy.seen(ACQUIRE))
         assert not waiter.done()
     assert waiter.result().valid
 
 
-def test_a_waiter_outlasts_an_outage(db, proxy, key):
-    with Client([proxy.url], timeout=60) as client, ThreadPoolExecutor() as pool:
-        with db.lock(key, ttl=LONG):
-            waiter = pool.submit(client.lock, key, ttl=LONG)
-            until(lambda: proxy.seen(WATCH))
-            # Retry-After exceeds the timeout, so the whole call fails.
-            proxy.next[GRANT] = [Reply(503, "noQuorum", headers={"retry-after": 61})] * 2
-            proxy.disconnect()
-        assert waiter.result().valid and not proxy.next[GRANT]
+def test_the_first_request_outlasts_an_outage(proxied, proxy, key):
+    proxied.get(key)
+    # Retry-After exceeds the timeout, so the whole call fails.
+    proxy.next[LOCK] = [Reply(503, "noQuorum", headers={"retry-after": 61})] * 2
+    assert proxied.lock(key, ttl=LONG).valid and not proxy.next[LOCK]
+
+
+def test_a_cancelled_request_that_arrives_late_takes_no_lock(db, proxy, url, key):
+    def delay(request):
+        if request.route == LOCK:
+            arrived.set()
+            until(lambda: any(each.response for each in proxy.seen("/revoke")))
+
+    async def main():
+        async with AsyncClient([proxy.url], timeout=600) as client:
+            task = asyncio.create_task(client.lock(key, ttl=LONG))
+            await asyncio.to_thread(arrived.wait)
+            task.cancel()
+
+    arrived, proxy.always = threading.Event(), delay
+    asyncio.run(main())
+    until(lambda: any(request.response for request in proxy.seen(LOCK)))
+    assert len(proxy.seen(GRANT)) == 1 and list(db.list(key)) == []
 
 
 def test_a_grant_with_an_unknown_outcome_is_repeated(db, proxied, proxy, key):
-    proxy.next[GRANT] = [Reply(502, headers={"retry-after": 61}, forward=True)]
+    proxy.next[LOCK] = [Reply(502, headers={"retry-after": 61}, forward=True)]
     with proxied.lock(key, ttl=LONG) as lock:
         assert proxy.granted() == {lock.id} == {db.get_entry(key).lease}
 
 
 def test_a_grant_that_was_given_up_is_revoked(db, proxied, proxy, key):
-    proxy.next[GRANT] = ["drop", Reply(403, "forbidden")]
+    proxy.next[LOCK] = ["drop", Reply(403, "forbidden")]
     with pytest.raises(OutcomeUnknown):
         proxied.lock(key, ttl=LONG, wait=0)
     until(lambda: db.get(key) is None)
@@ -428,7 +420,7 @@ def test_an_interrupted_acquisition_leaves_no_lock(db, proxy, url, key, ending):
         with pytest.raises(asyncio.CancelledError if ending == "cancel" else OutcomeUnknown):
             await task
 
-    proxy.next[GRANT] = ["hang"]
+    proxy.next[LOCK] = ["hang"]
     asyncio.run(main())
     [lease] = proxy.granted()
     assert db.get(key) is None and not lease_exists(url, lease)
@@ -439,20 +431,11 @@ def test_a_cancellation_at_any_step_leaves_no_lock(db, url, key):
     assert list(db.list(key, read="linearizable")) == []
 
 
-def test_a_waiter_whose_watch_is_refused_gets_the_lock(db, proxied, proxy, key):
-    proxy.always = lambda request: Reply(429, "overloaded") if request.route == WATCH else None
-    with ThreadPoolExecutor() as pool:
-        with db.lock(key, ttl=LONG):
-            waiter = pool.submit(proxied.lock, key, ttl=LONG, wait=120)
-            until(lambda: len(proxy.seen(WATCH)) > 1)
-        assert waiter.result().valid and len(proxy.seen(GRANT)) == 2
-
-
 def test_close_ends_a_waiter_that_backs_off(proxied, proxy, key, monkeypatch):
     backing_off = threading.Event()
-    monkeypatch.setattr(_locks, "backoff", lambda: (backing_off.set() or LONG for _ in range(1)))
+    monkeypatch.setattr(_queue, "backoff", lambda: (backing_off.set() or LONG for _ in range(1)))
     proxied.get(key)
-    proxy.next[GRANT] = [Reply(503, "noQuorum", headers={"retry-after": 61})]
+    proxy.next[LOCK] = [Reply(503, "noQuorum", headers={"retry-after": 61})]
     with ThreadPoolExecutor() as pool:
         waiter = pool.submit(proxied.lock, key)
         assert backing_off.wait(120)
@@ -466,6 +449,69 @@ def test_close_leaves_a_plain_lease_to_expire(proxied, url):
     lost = lease.lost
     proxied.close()
     assert lost.is_set() and not lease.valid and lease_exists(url, lease.id)
+
+
+@pytest.mark.parametrize("limit", [1, 2])
+def test_only_the_present_holder_passes_its_check(db, key, limit):
+    with db.lock(key, ttl=LONG, limit=limit) as first:
+        assert db.txn([first.check], [Put(f"{key}/data", "first")])
+    assert db.txn([first.check], [Put(f"{key}/data", "released")]).failed == 0
+    with db.lock(key, ttl=LONG, limit=limit):
+        assert db.txn([first.check], [Put(f"{key}/data", "replaced")]).failed == 0
+    assert db.get(f"{key}/data") == b"first"
+
+
+def test_the_check_of_a_slot_outlasts_other_holders(db, key):
+    with db.lock(key, ttl=LONG, limit=2) as slot:
+        db.lock(key, ttl=LONG, limit=2).release()
+        assert db.txn([slot.check], [Put(f"{key}/data", "v")])
+
+
+def test_a_check_holds_where_a_restore_has_raised_the_tokens(proxied, proxy, key):
+    proxy.next[LOCK] = [lambda body: re.sub(rb'"tokenBase":\d+', b'"tokenBase":1000000000', body)]
+    with proxied.lock(key, ttl=LONG) as lock:
+        assert lock.token > 10**9 and proxied.txn([lock.check], [Put(f"{key}/data", "v")])
+
+
+def test_a_leadership_has_no_check(db, key):
+    with db.elect(key, "me", ttl=LONG) as leadership:
+        assert not hasattr(leadership, "check")
+
+
+def test_a_semaphore_has_one_holder_for_each_slot(db, key):
+    slots = [db.lock(key, ttl=LONG, limit=3, wait=0) for _ in range(3)]
+    with pytest.raises(NothingHappened, match="held"):
+        db.lock(key, limit=3, wait=0)
+    assert sorted(each.slot for each in slots) == [0, 1, 2]
+    assert slots[0].token < slots[1].token < slots[2].token
+
+
+def test_a_semaphore_refuses_another_limit(db, proxied, proxy, url, key):
+    with db.lock(key, ttl=LONG, limit=2), pytest.raises(NothingHappened, match="limitMismatch"):
+        proxied.lock(key, ttl=LONG, limit=3)
+    [lease] = proxy.granted()
+    until(lambda: not lease_exists(url, lease))
+
+
+@pytest.mark.parametrize(("limit", "error"), [(0, ValueError), (501, ValueError), ("2", TypeError)])
+def test_a_wrong_limit_is_refused_at_once(proxied, proxy, key, limit, error):
+    with pytest.raises(error, match="limit"):
+        proxied.lock(key, limit=limit)
+    assert not proxy.requests
+
+
+def test_the_loss_of_a_slot_ends_only_its_holder(db, key, monkeypatch):
+    monkeypatch.setattr(_locks, "POLL_SECONDS", 0.05)
+    first, second = (db.lock(key, ttl=LONG, limit=2) for _ in range(2))
+    db.delete(second.check.key)
+    assert second.lost.wait(120) and second.why == "deleted" and first.valid
+
+
+def test_a_slot_is_lost_with_the_marker_of_its_semaphore(db, key, monkeypatch):
+    monkeypatch.setattr(_locks, "POLL_SECONDS", 0.05)
+    slot = db.lock(key, ttl=LONG, limit=2)
+    db.put(key, "other")
+    assert slot.lost.wait(120) and slot.why == "replaced"
 
 
 def test_a_marker_cannot_be_reserved(db, key):

@@ -1,8 +1,6 @@
 import asyncio
 import re
 import threading
-import types
-from pathlib import Path
 
 import pytest
 from support import WATCH, Reply, until, unused_url
@@ -109,35 +107,6 @@ def test_a_watch_gives_up_only_after_a_long_outage(db, proxied, proxy, key, monk
         with pytest.raises(NothingHappened) as caught:
             next(watch)
         assert caught.value.transient
-
-
-def test_the_guides_copy_skips_old_events_and_outlasts_an_outage(
-    db, proxied, proxy, key, monkeypatch
-):
-    def write_before_the_list(request):
-        if request.route == "/v1/kv":
-            db.put(key, "a")
-            db.put(key, "b")
-
-    def end_outage(_):
-        monkeypatch.undo()
-        db.put(key, "after")
-        proxy.always = lambda _: None
-
-    guide = (Path(__file__).parents[3] / "docs" / "python.md").read_text()
-    scope = {"NothingHappened": NothingHappened, "time": types.SimpleNamespace(sleep=end_outage)}
-    exec(re.search(r"^def copies.*?\n\n\n", guide, re.M | re.S)[0], scope)
-    copies, name = scope["copies"](proxied, key), key.encode()
-    proxy.always = write_before_the_list
-    assert next(copies) == {name: b"b"}
-    db.put(key, "c")
-    assert next(copies) == {name: b"c"}
-    monkeypatch.setattr(_watch, "OUTAGE_SECONDS_MAX", 0.1)
-    proxy.always = lambda _: Reply(503, "notReady")
-    proxy.disconnect()
-    assert next(copies) == {name: b"after"}
-    proxied.close()
-    assert list(copies) == []
 
 
 @pytest.mark.parametrize("closed", ["watch", "client"])

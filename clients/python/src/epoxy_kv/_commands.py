@@ -41,6 +41,12 @@ class Check:
         return {"key": key, "expectOneOf": [value]}
 
 
+def swap(check: Check, value: Data | None, lease: LeaseHandle | str | None) -> Json:
+    """The command that writes a key if its check holds. The value None deletes the key."""
+    new = None if value is None else encode(value, "a value")
+    return {"kind": "checkAndSet", **check.to_json(), "newValue": new, **lease_field(lease)}
+
+
 class Command(ABC):
     """A `Put`, `Delete`, `Add` or `Get`. With this base, mypy infers the type of a mixed list."""
 

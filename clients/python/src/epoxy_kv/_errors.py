@@ -1,12 +1,18 @@
 """The errors of a call. Steps are those of spec/CLIENT-CONTRACT.md, in every file."""
 
+import logging
+
+logger = logging.getLogger("epoxy_kv")
+"""Gets the failures in the background, which no call can raise."""
+
 
 class EpoxyError(Exception):
     """A call has failed. Catch the two subclasses separately: they need different reactions.
 
     `code` is one of spec/ERRORS.md, or the client's own: `unreachable`, `timeout`,
-    `connectionLost`, `foreignAnswer`, `tokenUnavailable`, `held` or `closed`. `reason` is the
-    server's detail of the code. `transient` says that the cause is an outage or an overload.
+    `connectionLost`, `foreignAnswer`, `tokenUnavailable`, `held`, `limitMismatch` or `closed`.
+    `reason` is the server's detail of the code. `transient` says that the cause is an outage or an
+    overload.
     """
 
     def __init__(

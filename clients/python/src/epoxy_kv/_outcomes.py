@@ -28,6 +28,8 @@ class Failure(Exception):
     demote: bool = True
     reason: str | None = None
     retry_after: float = 0
+    unsupported: bool = False
+    """The server knows no such path or field."""
 
     def to_error(self, unknown: bool = False) -> EpoxyError:
         # Waiting does not help a client whose cluster was replaced by a restore.
@@ -52,6 +54,7 @@ def failure_of(url: str, response: httpx2.Response) -> Failure:
         error = {"code": code, "message": "the body is not a response of Epoxy"}
     message = f"{url} responded with {status}: {error.get('message')}"
     failure = Failure(error["code"], message, reason=error.get("reason"))
+    failure.unsupported = (status == 404 and "path" in error) or "unknownField" in error
     if (seconds := response.headers.get("retry-after", "")).isdecimal():
         failure.retry_after = float(seconds)
     refused = failure.code in REFUSALS.get(status, ())

@@ -3,14 +3,17 @@
 import asyncio
 import json
 import math
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
-from typing import Self
+from dataclasses import dataclass
+from typing import NoReturn, Self
 from urllib.parse import quote, urlencode
 
 import httpx2
 
+from ._errors import EpoxyError
 from ._outcomes import Failure
 from ._results import Event
 from ._tasks import now
@@ -22,6 +25,16 @@ GAP_FIRST = "0:0-0"
 STALL_SECONDS = 5.0
 OUTAGE_SECONDS_MAX = 60.0
 BUFFERED_EVENTS = 32
+DRIFT = 0.02
+"""The difference between the rates of two clocks that is allowed for, as for leases."""
+
+
+@dataclass(frozen=True)
+class Progress:
+    """A position without a change. Every write that was acknowledged before `as_of` precedes it."""
+
+    position: str
+    as_of: float | None = None
 
 
 async def messages(response: httpx2.Response) -> AsyncGenerator[dict[str, str], None]:
@@ -29,28 +42,34 @@ async def messages(response: httpx2.Response) -> AsyncGenerator[dict[str, str], 
     fields: dict[str, str] = {}
     parts: list[bytes] = []
     # httpx2 would also split a line at U+2028, which a value may contain.
-    async for chunk in response.aiter_bytes():
-        *ends, rest = chunk.split(b"\n")
-        for end in ends:
-            line, parts = b"".join([*parts, end]).decode(), []
-            if line:
-                name, _, value = line.partition(":")
-                fields[name] = value.removeprefix(" ")
-            elif fields:
-                yield fields
-                fields = {}
-        parts.append(rest)
-        if not ends:
-            yield {}
+    async with aclosing(response.aiter_bytes()) as chunks:
+        async for chunk in chunks:
+            *ends, rest = chunk.split(b"\n")
+            for end in ends:
+                line, parts = b"".join([*parts, end]).decode(), []
+                if line:
+                    name, _, value = line.partition(":")
+                    fields[name] = value.removeprefix(" ")
+                elif fields:
+                    yield fields
+                    fields = {}
+            parts.append(rest)
+            if not ends:
+                yield {}
 
 
-def event_of(fields: dict[str, str], position: str) -> Event | None:
+def event_of(fields: dict[str, str], position: str, requested: float) -> Event | Progress | None:
     kind = fields.get("event")
     if kind in ("put", "delete"):
         data = json.loads(fields["data"])
         key, value = decode(data["key"]), decode_optional(data["value"])
         version, lease = data["version"], data.get("lease")
         return Event("put" if kind == "put" else "delete", position, key, value, version, lease)
+    if kind == "progress":
+        # The server opened the stream after the request, and sent this event `openMs` later.
+        data = json.loads(fields["data"])
+        milliseconds = data["openMs"] * (1 - DRIFT) - data["ageMs"] * (1 + DRIFT)
+        return Progress(position, requested + milliseconds / 1000)
     return Event("gap", position) if kind == "gap" else None
 
 
@@ -58,10 +77,11 @@ async def follow(
     transport: Transport,
     keys: dict[str, bytes],
     position: str | None,
-    deliver: Callable[[Event | None], Awaitable[bool]],
-    on_failure: Callable[[Failure], Awaitable[bool | None]],
-) -> None:
-    """Delivers events until a callback returns true. None stands for progress without an event."""
+    deliver: Callable[[Event | Progress], Awaitable[None]],
+    on_failure: Callable[[EpoxyError], None],
+    reopen_after: float = math.inf,
+) -> NoReturn:
+    """Delivers events until the watch fails for good. `on_failure` gets each retried error."""
     time = asyncio.get_running_loop().time
     endpoint, pauses = transport.ordered()[0], backoff()
     move_at, give_up_at = time() + STALL_SECONDS, math.inf
@@ -70,6 +90,7 @@ async def follow(
         query = {**keys, "progress": "true"} | ({"after": position} if position else {})
         path = "/v1/watch?" + urlencode(query, quote_via=quote)
         headers = {"accept": "text/event-stream"}
+        requested = now()
         try:
             async with (
                 asyncio.timeout_at(move_at) as stall,
@@ -79,16 +100,19 @@ async def follow(
                 async for fields in stream:
                     give_up_at = math.inf if "id" in fields else give_up_at
                     previous, position = position, fields.get("id", position)
-                    event = event_of(fields, position or "")
-                    progressed = position != previous or fields.get("event") == "progress"
-                    if fields and not event and not progressed:
+                    event = event_of(fields, position or "", requested)
+                    if position and position != previous:
+                        event = event or Progress(position)
+                    if fields and not event:
                         continue
                     # The time that the consumer takes is no stall of the datacenter.
                     stall.reschedule(None)
-                    if fields and await deliver(event):
-                        return
+                    if event:
+                        await deliver(event)
                     move_at, pauses = time() + STALL_SECONDS, backoff()
                     stall.reschedule(move_at)
+                    if isinstance(event, Progress) and now() - requested > reopen_after:
+                        break
         except TimeoutError:
             pass
         except Failure as caught:
@@ -109,70 +133,100 @@ async def follow(
                 if failure.code == "otherCluster":
                     raise failure.to_error()
             move_at = time() + STALL_SECONDS
-        if await on_failure(failure):
-            return
+        on_failure(failure.to_error())
         await asyncio.sleep(min(max(next(pauses), failure.retry_after), move_at - time()))
 
 
-class AsyncWatch:
+class Follower(ABC):
+    """The lifetime of a task that follows a watch stream."""
+
+    def __init__(self, transport: Transport, late: str) -> None:
+        self._transport, self._opened = transport, asyncio.Event()
+        self._failure = Failure("timeout", late).to_error()
+        self._error: Exception | None = None
+        self._task = transport.tasks.spawn(self._run_until_error())
+
+    @abstractmethod
+    async def _run(self) -> None: ...
+
+    async def _run_until_error(self) -> None:
+        try:
+            await self._run()
+        except Exception as error:
+            self._error = error
+            self._opened.set()
+
+    def _note(self, failure: EpoxyError) -> None:
+        self._failure = failure
+
+    async def _until_open(self) -> Self:
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._transport.timeout):
+                    await self._opened.wait()
+            if self._error or not self._opened.is_set():
+                raise self._error or self._failure
+        except BaseException:
+            self._abandon()
+            raise
+        return self
+
+    def _abandon(self) -> None:
+        self._task.cancel()
+
+    async def close(self) -> None:
+        if not self._transport.tasks.forked:
+            self._abandon()
+            # The listener of a cache runs in that task.
+            if self._task is not asyncio.current_task():
+                await asyncio.wait([self._task])
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class AsyncWatch(Follower):
     """An iterator of events. It ends when the watch or its client is closed.
 
     It raises `NothingHappened` if a server refuses it, or none has responded for a minute.
     """
 
     def __init__(self, transport: Transport, keys: dict[str, bytes], after: str | None) -> None:
-        self._tasks = transport.tasks
+        self._keys, self._after = keys, after
         self._events: deque[Event] = deque()
-        self._opened, self._readable, self._writable = (asyncio.Event() for _ in range(3))
-        self._failure = Failure("timeout", "no endpoint has opened the watch")
-        self._error: Exception | None = None
-        self._task = self._tasks.spawn(self._run(transport, keys, after))
+        self._readable, self._writable = asyncio.Event(), asyncio.Event()
+        super().__init__(transport, "no endpoint has opened the watch")
         self._task.add_done_callback(lambda _: self._readable.set())
 
     @classmethod
     async def _open(cls, transport: Transport, keys: dict[str, bytes], after: str | None) -> Self:
         async with transport.tasks.until_closed():
-            watch = cls(transport, keys, after)
-            try:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(transport.timeout):
-                        await watch._opened.wait()
-                if watch._error or not watch._opened.is_set():
-                    raise watch._error or watch._failure.to_error()
-            except BaseException:
-                watch._abandon()
-                raise
-            return watch
+            return await cls(transport, keys, after)._until_open()
 
-    async def _run(self, transport: Transport, keys: dict[str, bytes], after: str | None) -> None:
-        async def on_failure(failure: Failure) -> None:
-            self._failure = failure
+    async def _run(self) -> None:
+        await follow(self._transport, self._keys, self._after, self._deliver, self._note)
 
-        try:
-            await follow(transport, keys, after, self._deliver, on_failure)
-        except Exception as error:
-            self._error = error
-            self._opened.set()
-
-    async def _deliver(self, event: Event | None) -> bool:
+    async def _deliver(self, event: Event | Progress) -> None:
         self._opened.set()
-        if event is not None:
+        if isinstance(event, Event):
             self._events.append(event)
             self._readable.set()
         while len(self._events) >= BUFFERED_EVENTS:
             self._writable.clear()
             await self._writable.wait()
-        return False
 
     def _abandon(self) -> None:
         self._events.clear()
-        self._task.cancel()
+        super()._abandon()
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> Event:
-        self._tasks.check_process()
+        self._transport.tasks.check_process()
         while not self._events:
             if self._task.done():
                 raise self._error or StopAsyncIteration
@@ -180,14 +234,3 @@ class AsyncWatch:
             await self._readable.wait()
         self._writable.set()
         return self._events.popleft()
-
-    async def close(self) -> None:
-        if not self._tasks.forked:
-            self._abandon()
-            await asyncio.wait([self._task])
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self.close()
