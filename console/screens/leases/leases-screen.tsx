@@ -15,8 +15,7 @@ export function LeasesScreen({ route }: { readonly route: Route }): JSX.Element 
   return (
     <>
       <PageHeader title="Holders and waiters" actions={<a href={hrefOf("leases")}>All leases</a>}>
-        To release a lock, open its holder's lease and revoke it. Only waiters with the option{" "}
-        <code>ordered</code> are in the queue.
+        To release a lock, open its holder's lease and revoke it.
       </PageHeader>
       <LockCard name={lock} />
     </>
