@@ -139,7 +139,7 @@ func TestElection(t *testing.T) {
 	campaign, cancel := context.WithCancel(ctx)
 	leader := must(c.Elect(campaign, name, "paris", long))
 	cancel()
-	equal(t, len(p.requests("")), 1)
+	equal(t, []int{len(p.requests("/v1/locks")), len(p.requests("/acquire"))}, []int{1, 0})
 	equal(t, must(direct.Leader(ctx, name)).Value, "paris")
 	fails(t, errOf(c.Lock(ctx, name, long, WithoutWaiting())), "held", ErrHeld, ErrNothingHappened)
 	equal(t, leader.Err(), nil)

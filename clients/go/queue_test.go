@@ -147,15 +147,25 @@ func TestPassedWaiterReturnsToItsPlace(t *testing.T) {
 	p := newProxy(t)
 	p.set(onAcquire(respond(503, `"code":"noQuorum"`)))
 	slow := enqueue(ctx, connect(t, patient, p.URL), direct, name)
-	passing, last := enqueue(ctx, direct, direct, name), enqueue(ctx, direct, direct, name)
+	tickets := func() (all []int64) {
+		for entry, err := range direct.List(ctx, name+"/.lock/queue/") {
+			var place struct{ Ticket int64 }
+			must(0, json.Unmarshal([]byte(must(entry, err).Value), &place))
+			all = append(all, place.Ticket)
+		}
+		return all
+	}
+	before := tickets()
+	passing := enqueue(ctx, direct, direct, name)
 	must(0, holder.Unlock(ctx))
 	holder = must(passing())
+	equal(t, len(tickets()), 0)
 
 	p.set(pass)
-	until(func() bool { return len(queued(direct, name)) == 2 })
+	until(func() bool { return len(tickets()) > 0 })
+	equal(t, tickets(), before)
 	must(0, holder.Unlock(ctx))
-	must(0, must(slow()).Unlock(ctx))
-	must(last())
+	must(slow())
 }
 
 func TestEachRequestSaysWhenItsCallerGivesUp(t *testing.T) {

@@ -116,7 +116,13 @@ type endingSoon struct {
 func (c endingSoon) Deadline() (time.Time, bool) { return c.at, true }
 
 func TestUpdateStopsBeforeTheDeadlineCutsOffAWrite(t *testing.T) {
-	ctx, c, key := setUp(t)
+	ctx, _, key := setUp(t)
+	p := newProxy(t)
+	p.set(func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		r.Header.Del("Epoxy-Timeout-Ms")
+		forward(w, r)
+	})
+	c := connect(t, patient, p.URL)
 	deadline := time.Now().Add(6 * time.Second)
 	rival := func() {
 		must(c.Put(ctx, key, "7"))
