@@ -38,9 +38,9 @@ func main() {
 		}
 	}
 
-	lock := func() *LockAttempt {
+	lock := func() *LockResponse {
 		request := LockRequest{Key: key, Value: key, TtlMs: 600_000, WaitMs: new(float32(0))}
-		return must(client.LockWithResponse(ctx, nil, request)).JSON200
+		return must(client.RequestLockWithResponse(ctx, nil, request)).JSON200
 	}
 	held, refused := lock(), lock()
 	must(client.RevokeLeaseWithResponse(ctx, held.Id, nil))

@@ -43,10 +43,10 @@ func main() {
 	results := must(kv.Propose(ctx).Proposal(*epoxy.NewProposal(commands)).Execute()).Results
 	fmt.Println("proposal", *results[0].Value.Get().String, *results[1].Version)
 
-	lock := func() *epoxy.LockAttempt {
+	lock := func() *epoxy.LockResponse {
 		request := epoxy.NewLockRequest(binary.Key, text.Value, 600_000)
 		request.SetWaitMs(0)
-		return must(leases.Lock(ctx).LockRequest(*request).Execute())
+		return must(leases.RequestLock(ctx).LockRequest(*request).Execute())
 	}
 	held, refused := lock(), lock()
 	must(leases.RevokeLease(ctx, held.Id).Execute())

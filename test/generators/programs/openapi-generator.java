@@ -62,10 +62,10 @@ class Main {
 
     var request = new LockRequest().key(key("lock")).value(key("me")).ttlMs(600_000L);
     request.setWaitMs(BigDecimal.ZERO);
-    var held = leases.lock(request, null, null, null);
-    var refused = leases.lock(request, null, null, null);
+    var held = leases.requestLock(request, null, null, null);
+    var refused = leases.requestLock(request, null, null, null);
     leases.revokeLease(held.getId(), null, null);
-    var next = leases.lock(request, null, null, null);
+    var next = leases.requestLock(request, null, null, null);
     System.out.println("lock " + refused.getOk() + " " + (next.getToken() > held.getToken()));
 
     var lease = grant(new FirstWrite().key(key("leased")));

@@ -20,9 +20,9 @@ print("proposal", results[0].value.actual_instance, results[1].version)
 
 name, owner = epoxy.JsonBytes("lock"), epoxy.JsonBytes("me")
 request = epoxy.LockRequest(key=name, value=owner, ttl_ms=600_000, wait_ms=0)
-held, refused = leases.lock(request), leases.lock(request)
+held, refused = leases.request_lock(request), leases.request_lock(request)
 leases.revoke_lease(held.id)
-print("lock", refused.ok, leases.lock(request).token > held.token)
+print("lock", refused.ok, leases.request_lock(request).token > held.token)
 
 lease = leases.grant_lease(epoxy.GrantRequest(ttl_ms=600_000))
 kv.put_key("leased", b"x", epoxy_lease=lease.id)

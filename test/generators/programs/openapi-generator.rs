@@ -38,10 +38,10 @@ async fn grant(api: &Configuration, key: &str) -> models::GrantResponse {
     response.unwrap()
 }
 
-async fn lock(api: &Configuration) -> models::LockAttempt {
+async fn lock(api: &Configuration) -> models::LockResponse {
     let mut request = models::LockRequest::new(text("lock"), text("me"), 600_000);
     request.wait_ms = Some(0.0);
-    let response = leases_api::lock(api, request, None, None, None).await;
+    let response = leases_api::request_lock(api, request, None, None, None).await;
     response.unwrap()
 }
 

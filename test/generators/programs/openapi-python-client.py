@@ -2,7 +2,7 @@ import sys
 
 from epoxy_client import Client, models
 from epoxy_client.api.kv import get_key, propose, put_key
-from epoxy_client.api.leases import grant_lease, lock, renew_lease, revoke_lease
+from epoxy_client.api.leases import grant_lease, renew_lease, request_lock, revoke_lease
 from epoxy_client.types import File
 
 client = Client(sys.argv[1])
@@ -26,9 +26,9 @@ for status in (200, 412):
     assert put.status_code == status
 
 request = models.LockRequest(key="lock", value="me", ttl_ms=600_000, wait_ms=0)
-held, refused = lock.sync(client=client, body=request), lock.sync(client=client, body=request)
+held, refused = (request_lock.sync(client=client, body=request) for _ in range(2))
 revoke_lease.sync(held.id, client=client)
-print("lock", refused.ok, lock.sync(client=client, body=request).token > held.token)
+print("lock", refused.ok, request_lock.sync(client=client, body=request).token > held.token)
 
 lease = grant_lease.sync(client=client, body=models.GrantRequest(600_000))
 put_key.sync("leased", client=client, body=File(b"x"), epoxy_lease=lease.id)
