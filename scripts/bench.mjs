@@ -6,7 +6,7 @@ import { root } from "./setup/run.mjs";
 import { setup } from "./setup.mjs";
 
 const withPostgres = ["stores", "capacity", "outage"];
-const names = ["overload", "memory", "etcd", "instructions", "consul", ...withPostgres];
+const names = ["overload", "memory", "watchers", "etcd", "instructions", "consul", ...withPostgres];
 
 const given = process.argv.slice(2);
 const [first = "", ...rest] = given;

@@ -113,7 +113,7 @@ export const SETTINGS = {
   },
   watchersMax: {
     kind: "count",
-    default: "1000",
+    default: "10000",
     max: 100_000,
     arg: "<n>",
     help: "serve at most this many watch streams at once (default %s)",
