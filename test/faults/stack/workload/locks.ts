@@ -14,8 +14,8 @@ const CONNECTED_MS = 18_000;
 const PROMPT_MS = 2_000;
 
 /**
- * Three clients contend for one default lock. Its name is the same after a restore, so that tokens are
- * compared across it.
+ * Three clients contend for one default lock. Its name is the same after a restore, so that
+ * tokens are compared across it.
  */
 export function contenders(holdings: Holdings, name: string): Actor {
   return async (work) => {
