@@ -242,15 +242,15 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
       assert.doesNotMatch(output(), /another client/);
     }),
 
-    t.test("hedges: a waiter also watches its second endpoint", async (t) => {
+    t.test("hedges a read that its first endpoint does not serve", async (t) => {
+      const first = await startFaultyProxy(t, places[0].apiUrl);
       const second = await startFaultyProxy(t, places[2].apiUrl);
-      const api = ["--api", `${places[0].apiUrl},${second.url}`];
-      const waiter = await client.lock("hedged", { ttlMs: 600_000 }, async () => {
-        const started = lock([...api, "hedged", "true"]);
-        await until("it has a standby watch", () => second.streams() > 0, hangTimeoutMs);
-        return started;
-      });
-      assert.equal(await waiter.code, 0);
+      // The read after the command has time for only one attempt.
+      const isRead = (request: string) => /^GET \/v1\/kv(?!.*read=local)/.test(request);
+      first.fault = (request) => (isRead(request) ? "hold" : "none");
+      const { code } = lock(["--api", `${first.url},${second.url}`, "hedged", "true"]);
+      assert.equal(await code, 0);
+      await until("the second endpoint has it", () => second.seen.some(isRead), hangTimeoutMs);
     }),
 
     t.test("does not wait for a daemon", async () => {

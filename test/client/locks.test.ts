@@ -253,13 +253,17 @@ describe("a waiter", () => {
     assert.equal(await client.lock("primary", { onRetry }, () => "ran"), "ran");
   });
 
-  test("is not hedged on a second connection to its only endpoint", async (t) => {
+  test("leaves a dead connection to its only endpoint within 4 s", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    await at(2).elect("job", "first", long);
+    const first = await at(2).elect("job", "first", long);
     const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
-    const waiting = connect([proxy.url]).elect("job", "next", { ...long, waitMs: 2_000 });
-    await assert.rejects(waiting, { code: "held" });
-    assert.equal(proxy.seen.filter((request) => request.endsWith("/acquire")).length, 1);
+    let polls = 0;
+    proxy.fault = (request) => (request.endsWith("/acquire") && polls++ === 0 ? "hold" : "none");
+    const next = connect([proxy.url], { timeoutMs: 60_000 }).elect("job", "next", long);
+    await until("it polls", () => polls > 0);
+    const beganMs = virtualClock.monotonicMs();
+    await Promise.all([first.release(), next]);
+    assert.ok(virtualClock.monotonicMs() - beganMs < 4_000);
   });
 
   test("is refused a waitMs or ttlMs that is not a number", async (t) => {

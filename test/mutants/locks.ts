@@ -204,13 +204,6 @@ export const locks: readonly Mutant[] = [
     "client/lock-check: after a restore",
   ),
   mutant(
-    "locks: a poll is hedged",
-    "epoxy-client/src/transport/hedging.ts",
-    "what.isLongPoll === true",
-    "false",
-    "client/locks: is not hedged",
-  ),
-  mutant(
     "locks: an old server ends a call that has another endpoint",
     "epoxy-client/src/transport/transport.ts",
     " || error.code === tooOldCode",

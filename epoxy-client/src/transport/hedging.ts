@@ -76,7 +76,6 @@ export function hedgeKindOf<T>(
   maxAttempts: number,
 ): HedgeKind | null {
   const { hedge, effect } = what;
-  if (what.isLongPoll === true) return null;
   // An endpoint of another cluster could win, and pin the client to that cluster.
   if (!cluster.isKnown() || (what.body?.length ?? 0) > bodyBytesMax) return null;
   if (mayReconnect) {
