@@ -8,8 +8,11 @@ import { set, until } from "../support/virtual-cluster.ts";
 import { listen, virtualNetwork } from "../support/virtual-network.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 
-/** Watches go to the first datacenter. `lists` has those of the next pages, which then repeat. */
-async function stage(t, lists) {
+/**
+ * Watches go to the first datacenter. `lists` has those of the next pages, which then repeat.
+ * `rewrite` may change each chunk of a response.
+ */
+async function stage(t, lists, rewrite = (chunk) => chunk) {
   const { cluster, urlOf } = await virtualDatacenters(t);
   let pages = 0;
   const balancer = createServer((request, response) => {
@@ -19,7 +22,9 @@ async function stage(t, lists) {
     forwarded.on("error", () => response.destroy());
     forwarded.on("response", (reply) => {
       reply.on("error", () => response.destroy());
-      reply.pipe(response.writeHead(reply.statusCode, reply.headers));
+      response.writeHead(reply.statusCode, reply.headers);
+      reply.on("data", (chunk) => response.write(rewrite(`${chunk}`)));
+      reply.on("end", () => response.end());
     });
     response.on("close", () => forwarded.destroy());
     request.pipe(forwarded);
@@ -49,6 +54,20 @@ for (const lists of [[2], [1, 2]])
     await cluster.propose(3, set("a/1", "new"));
     await until("it has the next write", () => cache.get("a/1").value === "new");
   });
+
+test("a cache has the writes between its gap and its first progress event, wherever it lists", async (t) => {
+  let hasProgress = false;
+  const { cluster, client, leaveSecondBehind } = await stage(t, [2], (chunk) =>
+    hasProgress ? chunk : chunk.replace(/event: progress\n.*\n.*\n\n/, ""),
+  );
+  const loading = client.cache("a/", { timeoutMs: 30_000 });
+  await virtualClock.sleep(1_000);
+  await leaveSecondBehind();
+  await virtualClock.sleep(200);
+  hasProgress = true;
+  virtualClock.after(5_000, () => cluster.heal());
+  assert.deepEqual(linesOf((await loading).entries()), ["a/1=old", "a/2=new"]);
+});
 
 test("a linearizable list after a gap has the changes that the watch does not deliver", async (t) => {
   const { client, leaveSecondBehind } = await stage(t, [2, 3]);

@@ -90,6 +90,13 @@ export const clientHedging: readonly Mutant[] = [
     "client/balancer: CLIENT 9a",
   ),
   mutant(
+    "a cache loads pages that are older than a change that it has dropped",
+    "epoxy-client/src/watch/cache.ts",
+    "keys = null;\n        gapMs",
+    'keys = null;\n        if (event.event === "gap") gapMs',
+    "client/balancer: between its gap",
+  ),
+  mutant(
     "a hedge to the only endpoint takes an idle connection",
     "epoxy-client/src/transport/undici-agent.ts",
     "needsNewConnection === true",

@@ -19,7 +19,7 @@ import { driftShare, type WatchTransport } from "./watch.ts";
 export type PageRequest = {
   readonly prefix: Bytes | WireBytes;
   readonly cursor: string | undefined;
-  /** When the watch yielded its gap, by `runtime.nowMs`. */
+  /** When the watch yielded its gap, or the last dropped change, by `runtime.nowMs`. */
   readonly gapMs: number;
   readonly signal: AbortSignal;
 };

@@ -277,10 +277,11 @@ async function followEndpoint(
       signal: visit.signal,
     })) {
       errors.clear();
-      if (event.event === "batch") {
-        if (keys !== null && grows(keys, event)) checkHeap(describe, keys);
-        if (keys !== null) contents.apply(keys, event);
-      } else if (event.event === "gap") {
+      if (event.event === "batch" && keys !== null) {
+        if (grows(keys, event)) checkHeap(describe, keys);
+        contents.apply(keys, event);
+      } else if (event.event !== "progress") {
+        // A batch that precedes the list is dropped, so it extends the gap.
         keys = null;
         gapMs = runtime.nowMs();
       } else {
