@@ -350,6 +350,14 @@ func TestFullSemaphoreRefuses(t *testing.T) {
 	fails(t, errOf(c.Lock(ctx, name, long, WithLimit(3))), "limitMismatch", ErrNothingHappened)
 }
 
+func TestLostMarkerEndsTheHoldersOfASemaphore(t *testing.T) {
+	ctx, c, name := setUp(t)
+	holder := must(c.Lock(ctx, name, long, WithLimit(2)))
+	must(c.Delete(ctx, name))
+	must(c.Lock(ctx, name, long, WithoutWaiting()))
+	endsWith(t, holder.Lease, ErrLost)
+}
+
 func TestDeletedSlotEndsOnlyItsHolder(t *testing.T) {
 	ctx, c, name := setUp(t)
 	kept, deleted := must(c.Lock(ctx, name, long, WithLimit(2))), must(c.Lock(ctx, name, long, WithLimit(2)))
