@@ -17,10 +17,12 @@ from support import (
     fetch,
     lease_exists,
     until,
+    unused_url,
 )
 
 from epoxy_kv import (
     AsyncClient,
+    Client,
     LockLost,
     NothingHappened,
     OutcomeUnknown,
@@ -375,6 +377,17 @@ def test_the_first_request_outlasts_an_outage(proxied, proxy, key):
     # Retry-After exceeds the timeout, so the whole call fails.
     proxy.next[LOCK] = [Reply(503, "noQuorum", headers={"retry-after": 61})] * 2
     assert proxied.lock(key, ttl=LONG).valid and not proxy.next[LOCK]
+
+
+def test_a_client_that_starts_during_an_outage_waits(proxy, key):
+    proxy.next[LOCK] = [Reply(503, "noQuorum", headers={"retry-after": 61})] * 2
+    with Client([proxy.url, unused_url()], timeout=60) as client:
+        assert client.lock(key, ttl=LONG).valid and not proxy.next[LOCK]
+
+
+def test_a_client_that_no_endpoint_has_answered_gives_up(key):
+    with Client([unused_url()], timeout=0.3) as client, pytest.raises(NothingHappened):
+        client.lock(key)
 
 
 def test_a_cancelled_request_that_arrives_late_takes_no_lock(db, proxy, url, key):

@@ -107,8 +107,8 @@ class Queues:
                         raise NothingHappened("held", f"{key!r} is still held after {wait} s")
                     ticket, pauses = state.get("ticket", ticket), backoff()
                 except EpoxyError as error:
-                    # A client that has never reached its cluster is probably misconfigured.
-                    is_outage = may_resolve(error) and transport.cluster is not None
+                    # A client that has never had a response probably has a wrong address.
+                    is_outage = may_resolve(error) and transport.has_response
                     if not (is_outage or error.code in LEASE_IS_GONE) or now() >= deadline:
                         raise
                     if waiter and (error.code in LEASE_IS_GONE or not waiter.valid):
