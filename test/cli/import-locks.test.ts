@@ -16,19 +16,20 @@ test("import leaves out the marker of a semaphore, like its slots and its queue"
   t.after(() => client.close());
   const ttlMs = 3_600_000;
   await client.put("note", "epoxy-semaphore:2 is a marker");
-  // Only a holder that had to wait has keys in the queue.
-  const first = await client.elect("job", "first", { ttlMs });
-  const exporting = client.lock("job", { limit: 2, ordered: true, ttlMs }, () => run(["export"]));
-  const isWaiting = async () => (await client.lockStatus("job")).waiters.length > 0;
-  await eventually("it waits", hangTimeoutMs, isWaiting);
-  await first.release();
-  const { stdout: exported } = await exporting;
+  let waiter: Promise<void> | undefined;
+  const { stdout: exported } = await client.lock("job", { limit: 2, ttlMs }, async () => {
+    waiter = client.lock("job", { ttlMs }, async () => {});
+    const isWaiting = async () => (await client.lockStatus("job")).waiters.length > 0;
+    await eventually("it waits", hangTimeoutMs, isWaiting);
+    return run(["export"]);
+  });
+  await waiter;
   await client.lock("job", { ttlMs, owner: "paris" }, async ({ lease }) => {
     const { code, stdout, stderr } = await run(["import", "-"], exported);
     assert.deepEqual((await client.lockStatus("job")).holders, [
       { owner: "paris", lease: lease.id, slot: 0 },
     ]);
     assert.deepEqual([code, stdout], [0, "1 key written\n"]);
-    assert.match(stderr, /^3 keys with a lease left out.*\n1 key of semaphores left out/);
+    assert.match(stderr, /^2 keys with a lease left out.*\n1 key of semaphores left out/);
   });
 });
