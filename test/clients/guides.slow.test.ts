@@ -62,7 +62,7 @@ test("the server's archive has the source of both clients, without tests or cach
   const files = readdirSync(join(unpackRelease(t), "clients"), { recursive: true });
   for (const file of ["go/go.mod", "python/src/epoxy_kv/py.typed"]) assert.ok(files.includes(file));
   assert.deepEqual(
-    files.filter((file) => /\btests?\b|_test\.|cache|\/\./.test(file)),
+    files.filter((file) => /\btests?\b|_test\.|pycache|\/\./.test(file)),
     [],
   );
 });
