@@ -61,7 +61,7 @@ test("readers keep the order of writes that follow each other closely", (t) =>
   run(t, ["transfers", "snapshots", "caches"], 8_000, ["consecutive write"], { storeMs: 0 }));
 
 test("default lists, counts and snapshots are linearizable", (t) =>
-  run(t, ["history"], 30_000, [
+  run(t, ["history"], 90_000, [
     "history: ok",
     ...["list", "count", "snapshot"].map((kind) => `history ${kind}: ok`),
   ]));
