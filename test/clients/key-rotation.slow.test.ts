@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { buildDrivers, languages } from "../faults/clients/driver.ts";
 import { configFolder } from "../support/certificates.ts";
 import { spawnEpoxy } from "../support/epoxy-process.ts";
@@ -75,6 +76,8 @@ test("the clients, the command and the gateway keep their locks and watches, and
   // removes the earlier keys, which ends every stream.
   const rotations = ["first", "second", "third"];
   for (const value of rotations) {
+    // Three rotations without a pause would refuse renewals for a whole TTL.
+    if (value === "third") await sleep(2_000);
     const index = (await consul("GET", "kv/watched")).headers.get("x-consul-index");
     const blocked = value === "third" ? null : consul("GET", `kv/watched?raw&index=${index}`);
     issuer.rotate();
