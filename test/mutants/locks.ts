@@ -131,7 +131,7 @@ export const locks: readonly Mutant[] = [
     "",
     "has given up",
   ),
-  lock("a view outlives a purge", QUEUE, "mustRead ||= anew;", "", "has been purged"),
+  lock("a view outlives a purge", QUEUE, "mustRead ||= mayBePurged;", "", "has been purged"),
   lock(
     "one entry admits any number of requests",
     CALL,
