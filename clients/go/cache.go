@@ -29,13 +29,11 @@ type Cache struct {
 // closed. It returns once the cache has every write that was acknowledged before the call, which
 // takes about a second. The context and [Config.Timeout] bound only that load.
 func (c *Client) Cache(ctx context.Context, prefix string) (*Cache, error) {
-	ctx, end, err := c.begin(ctx)
+	ctx, end, err := c.beginWithTimeout(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
-	defer cancel()
 
 	cache := &Cache{changed: make(chan struct{})}
 	cache.ctx, cache.end = context.WithCancel(c.ctx)

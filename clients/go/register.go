@@ -32,13 +32,11 @@ func (c *Client) Register(ctx context.Context, key, value string, opts ...Option
 	if err != nil {
 		return nil, err
 	}
-	ctx, end, err := c.begin(ctx)
+	ctx, end, err := c.beginWithTimeout(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
-	defer cancel()
 
 	// Step 17. The key is not written with the grant, so a late write can only name a known lease.
 	began := time.Now()

@@ -131,13 +131,11 @@ func (w wireResult) err() error {
 func (c *Client) putWithTTL(
 	ctx context.Context, key string, expect Expect, value string, o *options,
 ) (Result, error) {
-	ctx, end, err := c.begin(ctx)
+	ctx, end, err := c.beginWithTimeout(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	defer end()
-	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
-	defer cancel()
 
 	// Without its release, the previous lease would count against the limit until it expires.
 	var previous string
