@@ -59,8 +59,11 @@ type State = {
   error: RequestError | null;
 };
 
-/** Intervals and timeouts are shares of the TTL, but of this at most. */
-const paceMsMax = 60_000;
+/**
+ * Intervals and timeouts are shares of the TTL, but of this at most. It is far below the limit for
+ * a lease's renewals, because only the next round restores a deleted key (CLIENT-CONTRACT 18).
+ */
+const periodMsMax = 60_000;
 
 export function createRegister(needs: Needs) {
   const { closed, runtime } = needs;
@@ -121,7 +124,7 @@ async function keep(
 ): Promise<void> {
   const { runtime } = needs;
   const { stopped } = state;
-  const paceMs = Math.min(state.ttlMs, paceMsMax);
+  const paceMs = Math.min(state.ttlMs, periodMsMax);
   let sinceRoundMs = sinceGrantMs;
   for (;;) {
     const waitMs =
