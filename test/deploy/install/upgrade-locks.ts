@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client } from "../../../epoxy-client/src/client.ts";
-import { buildDrivers, type Ending, languages } from "../../faults/clients/driver.ts";
+import { type Ending, languages, type StartDriver } from "../../faults/clients/driver.ts";
 import { createTurns, type Turns } from "../../support/turns.ts";
 import { until } from "../../support/wait.ts";
 import { type Contender, type Kind, ofClient, ofDriver, takeTurn } from "./contenders.ts";
@@ -17,8 +17,8 @@ const HOLD_MS = 20;
 const ARRIVAL_MS = 300;
 
 type Setting = {
-  /** The checkout of the earlier release. */
-  readonly earlier: string;
+  /** Those of the earlier release, and of this build. */
+  readonly drivers: Readonly<Record<"old" | "new", StartDriver>>;
   /** At least three, with the library of the earlier release. */
   readonly clients: readonly Client[];
   /** Those of a client in the nth language. */
@@ -26,14 +26,12 @@ type Setting = {
 };
 
 /** The clients of this build need its servers, so they take part only after `admitNewClients`. */
-export async function startLocks(t: Ending, { earlier, clients, endpointsOf }: Setting) {
-  const connect = async (build: string, checkout?: string) => {
-    const start = await buildDrivers(checkout);
-    return languages.map((language, nth) =>
+export async function startLocks(t: Ending, { drivers, clients, endpointsOf }: Setting) {
+  const [old, current] = Object.entries(drivers).map(([build, start]) =>
+    languages.map((language, nth) =>
       ofDriver(build, start(t, language, { endpoints: endpointsOf(nth), timeoutMs: 20_000 })),
-    );
-  };
-  const [old, current] = await Promise.all([connect("old", earlier), connect("new")]);
+    ),
+  );
   const libraries = clients.map((client, nth) => ofClient(`old client ${nth}`, client));
 
   let fail: (error: unknown) => void;

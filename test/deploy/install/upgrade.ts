@@ -20,6 +20,7 @@ import { fileURLToPath } from "node:url";
 import { type Client, createClient } from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
+import { buildDrivers } from "../../faults/clients/driver.ts";
 import { bodyOf } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
@@ -31,6 +32,11 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 /** What an installed package has, beside those that it depends on. */
 const installed = ["package.json", "cli/epoxy.mjs", "scripts/build.mjs", "dist", "deploy"];
 const keysEach = 5;
+/**
+ * Between the requests of one program. The full load saturates two cores. A joining datacenter has
+ * no machine of its own here, and would need a minute of that only to start its processes.
+ */
+const pausesMs = { full: 20, slow: 300 };
 
 const [commit = releases.at(-1), store, servers, learnerCount] = process.argv.slice(2);
 const voters = [1, 2, 3];
@@ -43,6 +49,8 @@ const endings: (() => unknown)[] = [];
 let cluster: TestCluster | null = null;
 try {
   const earlier = builtAt(commit);
+  // Compiled before the load takes the CPU time.
+  const drivers = { old: await buildDrivers(earlier), new: await buildDrivers() };
   install(earlier);
   cluster = await startCluster({
     program,
@@ -57,7 +65,7 @@ try {
   const locks = await startLocks(
     { after: (end) => endings.push(end) },
     {
-      earlier,
+      drivers,
       clients: load.clients[1],
       // The first clients prefer a learner, if there is one.
       endpointsOf: (nth) => endpointsAt(cluster, learners[nth] ?? voters[nth]),
@@ -85,7 +93,7 @@ try {
     await locks.admitNewClients(!isRollback);
     if (addition === null) await untilCoordinatorResponds(cluster);
     addition ??= await begin();
-    await addition.finish();
+    await load.slowDownDuring(addition.finish);
     await addition.remove();
     const isSameRun = await addition.isInSameRun();
     assert.ok(isRollback || isSameRun, "the coordinator's run did not survive the upgrade");
@@ -190,6 +198,7 @@ function startLoad(cluster: TestCluster, libraries: readonly (typeof createClien
   const clients = libraries.map((): Client[] => []);
   let responded = 0;
   let isOver = false;
+  let pauseMs = pausesMs.full;
   const programs = datacenters.flatMap((datacenter) =>
     libraries.map(async (create, library) => {
       const endpoints = endpointsAt(cluster, datacenter);
@@ -207,7 +216,7 @@ function startLoad(cluster: TestCluster, libraries: readonly (typeof createClien
           await client.put(key, `${i}`);
           written.set(key, `${i}`);
         }
-        await sleep(20);
+        await sleep(pauseMs);
       }
       await client.close();
     }),
@@ -219,6 +228,11 @@ function startLoad(cluster: TestCluster, libraries: readonly (typeof createClien
     /** By library, and then by datacenter. */
     clients,
     answered: () => responded,
+    async slowDownDuring(work: () => Promise<void>): Promise<void> {
+      pauseMs = pausesMs.slow;
+      await work();
+      pauseMs = pausesMs.full;
+    },
     async stop(): Promise<ReadonlyMap<string, string>> {
       isOver = true;
       await all;
