@@ -17,11 +17,21 @@
  *                                       --warmup-single 3000
  *                         disks         writes in three regions with syncs of 3 and 8 ms. It needs
  *                                       Linux 5.19
+ *                         width         the command beside etcdctl, calls on all keys, an event's
+ *                                       delay, the Python client and a contended lock, without
+ *                                       delays. When this part runs alone, the defaults are
+ *                                       --warmup-writes 5000 and --warmup-single 500
+ *   --rows LIST         of width; default all: get, count, list, export, backup, import, event,
+ *                       python, lock, watched (writes with a watcher at each server), and
+ *                       count-delay to import-delay (another client's write during that call)
+ *   --keys LIST         of width, each number on new clusters; default 1000,100000
+ *   --store NAME        of Epoxy in width: redis (the default) or postgres
  *   --only reads        only the reads under a write load, across regions. The defaults are then
  *                       --pairs 3 and --warmup-writes 5000
  *   --only tail         only the writes of 16 clients a region, with and without conflicts. Each
  *                       cluster has its rounds in a row, and the default is --pairs 3
- *   --baseline COMMIT   also measure the build of this commit, in the same rounds
+ *   --baseline COMMIT   also measure the build of this commit, or the built checkout in this folder,
+ *                       in the same rounds
  *   --pairs N           the rounds; default 5
  *   --seconds N         of each run, which follows a ramp of a fifth of that time. A region's fault
  *                       lasts half as long; default 10

@@ -10,7 +10,7 @@ const sampleMs = 50;
 
 /** @param roles the processes of each role, of which the largest counts */
 export async function peaksDuring(
-  roles: Readonly<Record<string, readonly Supervised[]>>,
+  roles: Readonly<Record<string, readonly Pick<Supervised, "pid">[]>>,
   act: () => Promise<void>,
 ): Promise<Peaks> {
   const peaks = new Map<string, number>();

@@ -29,11 +29,13 @@ import type { Workload } from "./workloads.ts";
 
 export type Candidate = {
   readonly id: CandidateId;
+  readonly cluster: Cluster;
   /**
    * Resumes the cluster for `act`, without delays.
    * @param leader the member that leads, if the store has a leader
    */
   takeTurn(leader: number, act: () => Promise<void>): Promise<void>;
+  untilIdle(): Promise<void>;
   run(workload: Workload, length: Length): Promise<Measured & Pick<Run, "cpuMs" | "activity">>;
   /**
    * From now on the members reach each other through the relay. On one machine they do not, since
@@ -114,6 +116,7 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
   pause();
   return {
     id,
+    cluster,
     async takeTurn(leader, act) {
       cluster.signal("SIGCONT");
       await Promise.all([
@@ -130,6 +133,7 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
         );
       pause();
     },
+    untilIdle: () => untilIdle(cluster, idleTimeoutMs),
     async run(workload, length) {
       const generator = generators[workload.generator];
       if (generator === null) throw new RangeError("the Node service was not started");

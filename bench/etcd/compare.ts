@@ -1,8 +1,9 @@
 /** Prepares the programs, starts the clusters, and runs the chosen parts on them. */
 import { statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { CommandError } from "../../cli/exit.ts";
-import { distIsCurrent } from "../../scripts/build.mjs";
 import { describeHardware, describeLoadAverage } from "../paired/report.ts";
 import { type Scope, withScope } from "../paired/run.ts";
 import { type Candidate, createCandidate } from "./candidate.ts";
@@ -23,28 +24,21 @@ import {
 } from "./parts.ts";
 import {
   type Build,
-  buildCommit,
+  baselineBuild,
   buildEtcd,
   buildGoTool,
-  currentBuild,
-  type Etcd,
+  buildIn,
   etcd3Version,
   findEtcd,
   installEtcd3,
+  type Programs,
 } from "./programs.ts";
 import { measureRoundTrips } from "./relay.ts";
 import { type CandidateId, candidatesOf, nameOf, type Results } from "./results.ts";
 import type { Settings } from "./settings.ts";
 import { whyNoSlowDisk } from "./slow-disk.ts";
+import { measureWidth } from "./width.ts";
 
-type Programs = {
-  readonly etcd: Etcd;
-  readonly goTool: string;
-  /** null if no part needs it. */
-  readonly etcd3: string | null;
-  readonly epoxy: Build;
-  readonly baseline: Build | null;
-};
 type Base = Omit<Sitting, "candidates">;
 
 /** Five members of etcd need 10 ports, and five datacenters of Epoxy 60. */
@@ -68,7 +62,7 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
   );
 
   const widest = regionParts.findLast(has) ?? "three";
-  if (settings.parts.some((part) => part !== "machine"))
+  if (settings.parts.some((part) => part !== "machine" && part !== "width"))
     results.roundTrips.push(
       ...(await withScope(signal, (scope) =>
         measureRoundTrips(scope, programs.goTool, regionsOf[widest]),
@@ -97,6 +91,12 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
         "five",
         false,
       );
+    });
+  }
+  for (const keys of has("width") ? settings.keys : []) {
+    await withScope(signal, async (scope) => {
+      const candidates = await startCandidates(scope, base, { ...programs, etcd3: null }, 3);
+      await measureWidth(scope, { ...base, candidates }, programs, keys);
     });
   }
   writeResults(settings.out, results);
@@ -136,17 +136,23 @@ function checkMachine(): void {
 
 async function prepare({ baseline, parts }: Settings, signal: AbortSignal): Promise<Programs> {
   const found = findEtcd();
-  if (!distIsCurrent())
-    throw new CommandError(
-      "dist/ is out of date, and the sources would be measured in its place: run npm run build",
-    );
   return {
-    epoxy: currentBuild(),
-    baseline: baseline === null ? null : await buildCommit(baseline, signal),
+    epoxy: await checkBuilt(buildIn()),
+    baseline: baseline === null ? null : await checkBuilt(await baselineBuild(baseline, signal)),
     goTool: await buildGoTool(signal),
     etcd: found ?? (await buildEtcd(signal)),
     etcd3: parts.includes("machine") ? await installEtcd3(signal) : null,
   };
+}
+
+/** Asks the checkout's own script, as its launcher does. */
+async function checkBuilt(build: Build): Promise<Build> {
+  const script = pathToFileURL(join(build.root, "scripts", "build.mjs")).href;
+  const { distIsCurrent } = (await import(script)) as { distIsCurrent(): boolean };
+  if (distIsCurrent()) return build;
+  throw new CommandError(
+    `dist/ is out of date in ${build.root}, and the sources would be measured in its place: run npm run build there`,
+  );
 }
 
 function beginSitting(settings: Settings, { baseline }: Programs): Base {
@@ -198,7 +204,7 @@ async function startCandidates(
     const build = id === "etcd" ? null : programs[id];
     const cluster = await (build === null
       ? startEtcd(scope, etcd, goTool, plan)
-      : startEpoxy(scope, build, plan));
+      : startEpoxy(scope, build, settings.store, plan));
     results.versions[id] ??=
       `${cluster.version}${build === null && etcd3 !== null ? ` (etcd3 ${etcd3Version} for Node.js)` : ""}`;
     const hasService = etcd3 !== null || settings.parts.includes("locks");

@@ -1,21 +1,21 @@
 /**
  * Epoxy as it is deployed: the build, a worker beside each server, Temporal, a peer secret, and
- * Redis with the files of deploy/redis.
+ * Redis with the files of deploy/redis, or PostgreSQL.
  */
 import { randomBytes } from "node:crypto";
-import { join } from "node:path";
 import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
 import { clientOf, until } from "../../cli/dev/join.ts";
-import { apiUrl, type DatacenterPlace, peerUrl, redisUrl } from "../../cli/dev/layout.ts";
+import { apiUrl, type DatacenterPlace, peerUrl, storeUrl } from "../../cli/dev/layout.ts";
 import { lastCause } from "../../cli/dev/logs.ts";
+import type { StoreKind } from "../../cli/dev/stores.ts";
 import type { Died } from "../../cli/dev/supervised.ts";
 import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
 import { untilReady } from "../paired/ready.ts";
 import type { Scope } from "../paired/run.ts";
-import { describeRedis, signalAll } from "../stores/paused-cluster.ts";
+import { describeDatabase, signalAll } from "../stores/paused-cluster.ts";
 import { readActivity } from "./activity.ts";
 import type { Cluster, ClusterPlan } from "./cluster.ts";
-import type { Build } from "./programs.ts";
+import { type Build, launcherOf } from "./programs.ts";
 
 /** Only guards against a hang. */
 const hangTimeoutMs = 180_000;
@@ -29,10 +29,11 @@ const patient = { timeoutMs: 60_000, maxAttempts: 100 };
 export async function startEpoxy(
   scope: Scope,
   build: Build,
+  store: StoreKind,
   { members, port, onIncident }: ClusterPlan,
 ): Promise<Cluster> {
   const { signal } = scope;
-  const epoxy = join(build.root, "cli", "epoxy.mjs");
+  const epoxy = launcherOf(build);
   const onDied = ({ name, how, tail }: Died) =>
     onIncident(`${name} died (${how}): ${lastCause(tail)}`);
   const cluster = await scope.acquire(
@@ -41,6 +42,7 @@ export async function startEpoxy(
         datacenters: members,
         port,
         epoxy,
+        stores: [store],
         peerSecret: randomBytes(32).toString("hex"),
         restart: true,
         signal,
@@ -60,7 +62,7 @@ export async function startEpoxy(
   const serverPids = (): number[] => cluster.datacenters().flatMap((each) => each.pids().server);
   return {
     store: "epoxy",
-    version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeRedis(redisUrl(first))})`,
+    version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeDatabase(store, storeUrl(first))})`,
     endpoints,
     peers: places.map((place) => ({
       target: new URL(peerUrl(place)).host,

@@ -18,8 +18,20 @@ export type Load = {
    *
    * With `contend`, all clients take one ordered lock in a loop. Each acquisition is a request, and
    * its latency is from the start of the previous holder's release. A failure ends the run.
+   *
+   * With `event`, one client writes `count` keys, one in each `intervalMs`. The latency is from a
+   * write's response to its event at a watcher of the same endpoint, and may be negative.
+   * `watched-write` is `write` with a watcher at each endpoint. A missing event ends either run.
    */
-  readonly operation: "write" | "read" | "batch" | "lock" | "hand-over" | "contend";
+  readonly operation:
+    | "write"
+    | "read"
+    | "batch"
+    | "lock"
+    | "hand-over"
+    | "contend"
+    | "event"
+    | "watched-write";
   readonly keysPerRequest: number;
   /** Without it, each client's new keys ascend. */
   readonly randomKeys?: boolean | undefined;

@@ -320,7 +320,7 @@ export async function measureLoss(
   }
 }
 
-async function warmUp(
+export async function warmUp(
   sitting: Sitting,
   part: Part,
   candidate: Candidate,

@@ -3,17 +3,34 @@
  * user's cache.
  */
 import { execFile } from "node:child_process";
-import { existsSync, renameSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { createHash } from "node:crypto";
+import { existsSync, readFileSync, renameSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CommandError, UsageError } from "../../cli/exit.ts";
 import { packageRoot } from "../../cli/package-root.ts";
 import { withScratchFolder } from "../../scripts/setup/cache.mjs";
-import { cacheBin, cacheFolder, onPath, outputOf } from "../../scripts/tools.mjs";
+import {
+  cacheBin,
+  cacheFolder,
+  hasPython,
+  noTelemetry,
+  onPath,
+  outputOf,
+  pythonWanted,
+} from "../../scripts/tools.mjs";
 
 export type Etcd = { readonly path: string; readonly version: string };
 /** A checkout with its dist/. */
 export type Build = { readonly root: string; readonly commit: string };
+export type Programs = {
+  readonly etcd: Etcd;
+  readonly goTool: string;
+  /** null if no part needs it. */
+  readonly etcd3: string | null;
+  readonly epoxy: Build;
+  readonly baseline: Build | null;
+};
 
 export const goModule = fileURLToPath(new URL("go", import.meta.url));
 export const etcd3Version = "1.1.2";
@@ -54,6 +71,14 @@ export async function buildEtcd(signal: AbortSignal): Promise<Etcd> {
   return built;
 }
 
+/** The etcdctl beside this etcd, or else the version that go/go.mod pins. */
+export async function findEtcdctl(etcd: Etcd, signal: AbortSignal): Promise<string> {
+  return (
+    onPath("etcdctl", dirname(etcd.path)) ??
+    goBuild("etcdctl", "go.etcd.io/etcd/etcdctl/v3", signal)
+  );
+}
+
 /** @returns the path of the program in go/. Go rebuilds it only after a change */
 export function buildGoTool(signal: AbortSignal): Promise<string> {
   return goBuild("epoxy-bench-etcd", ".", signal);
@@ -77,26 +102,48 @@ export function installEtcd3(signal: AbortSignal): Promise<string> {
   );
 }
 
-/** This checkout, which scripts/bench.mjs has built. */
-export function currentBuild(): Build {
+/**
+ * @returns a Python that has the dependencies of a build's client, and the folder of that client
+ *   for PYTHONPATH
+ */
+export async function installPython(
+  { root }: Build,
+  signal: AbortSignal,
+): Promise<{ program: string; sources: string }> {
+  if (!hasPython()) throw new CommandError(`the row python needs ${pythonWanted}: install it`);
+  const client = join(root, "clients", "python");
+  const project = createHash("sha256").update(readFileSync(join(client, "pyproject.toml")));
+  const pythonIn = (folder: string) => join(folder, "bin", "python");
+  const environment = await cached(
+    `python-${project.digest("hex").slice(0, 12)}`,
+    async (folder) => {
+      await run(["python3", "-m", "venv", folder], folder, signal);
+      await run([pythonIn(folder), "-m", "pip", "install", client], folder, signal);
+    },
+  );
+  return { program: pythonIn(environment), sources: join(client, "src") };
+}
+
+/** A checkout, by default this one, which scripts/bench.mjs has built. */
+export function buildIn(root = packageRoot): Build {
   const commit = outputOf(
     "git",
     "-C",
-    packageRoot,
+    root,
     "describe",
     "--always",
     "--dirty",
     "--abbrev=7",
     "--exclude=*",
   );
-  return { root: packageRoot, commit: commit ?? "an unknown commit" };
+  return { root, commit: commit ?? "an unknown commit" };
 }
 
 /**
  * Builds a commit with the packages of its own lock file.
  * @throws UsageError if there is no such commit
  */
-export async function buildCommit(name: string, signal: AbortSignal): Promise<Build> {
+async function buildCommit(name: string, signal: AbortSignal): Promise<Build> {
   const id = outputOf(
     "git",
     "-C",
@@ -108,7 +155,7 @@ export async function buildCommit(name: string, signal: AbortSignal): Promise<Bu
   );
   if (id === null)
     throw new UsageError(
-      `--baseline must name a commit of this repository, not ${JSON.stringify(name)}`,
+      `--baseline must name a built checkout or a commit of this repository, not ${JSON.stringify(name)}`,
     );
   const root = await cached(`build-${id}`, async (folder) => {
     await run(["git", "archive", "--output", join(folder, "source.tar"), id], packageRoot, signal);
@@ -122,17 +169,22 @@ export async function buildCommit(name: string, signal: AbortSignal): Promise<Bu
   return { root, commit: id.slice(0, 7) };
 }
 
-/** The `epoxy` command of a built checkout, or else of the commit with that name. */
+/** A built checkout, or else the build of the commit with that name. */
+export async function baselineBuild(folderOrCommit: string, signal: AbortSignal): Promise<Build> {
+  const root = resolve(folderOrCommit);
+  return existsSync(launcherOf({ root })) ? buildIn(root) : buildCommit(folderOrCommit, signal);
+}
+
+/** The `epoxy` command of a build. */
+export function launcherOf({ root }: Pick<Build, "root">): string {
+  return join(root, "cli", "epoxy.mjs");
+}
+
 export async function baselineLauncher(
   folderOrCommit: string,
   signal: AbortSignal,
 ): Promise<string> {
-  const launcherIn = (root: string) => resolve(root, "cli", "epoxy.mjs");
-  return launcherIn(
-    existsSync(launcherIn(folderOrCommit))
-      ? folderOrCommit
-      : (await buildCommit(folderOrCommit, signal)).root,
-  );
+  return launcherOf(await baselineBuild(folderOrCommit, signal));
 }
 
 /** The folder gets its name only when it is complete. */
@@ -153,7 +205,7 @@ function run(
   signal: AbortSignal,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
-    execFile(program, args, { cwd, signal }, (error) =>
+    execFile(program, args, { cwd, signal, env: { ...process.env, ...noTelemetry } }, (error) =>
       error === null ? resolve() : reject(new CommandError(error.message.trim())),
     );
   });

@@ -25,6 +25,7 @@ import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from ".
 import { type CandidateId, candidatesOf, nameOf, type Results, runsOf } from "./results.ts";
 import { summaryRows } from "./summary.ts";
 import { buildsOf, latencyCells, namesOf, number, section, spread } from "./tables.ts";
+import { widthSections } from "./width-report.ts";
 import {
   acrossRegions,
   onMachine,
@@ -52,6 +53,7 @@ export function reportOf(results: Results): string {
     contentionSection(results),
     ...diskSections(results),
     ...lossSections(results),
+    ...widthSections(results),
     roundTrips(results),
     failures(results),
   ];

@@ -53,6 +53,14 @@ export type Usage = {
   readonly idleCpuPercent: number | null;
   readonly serverMiB: number[];
 };
+/** The figures of one row of the part `width`, by their names in width-rows.ts. */
+export type WidthRun = {
+  readonly row: string;
+  readonly keys: number;
+  readonly candidate: CandidateId;
+  readonly round: number;
+  readonly figures: Readonly<Record<string, number>>;
+};
 export type RoundTrip = { readonly from: Region; readonly to: Region; readonly measuredMs: number };
 
 export type Results = {
@@ -72,6 +80,8 @@ export type Results = {
   usage?: Usage[];
   /** Absent without the part `loss`. */
   losses?: LossRun[];
+  /** Absent without the part `width`. */
+  width?: WidthRun[];
   /** What may have distorted the figures, such as a process that died. */
   readonly incidents: string[];
 };

@@ -3,7 +3,16 @@
  */
 import type { Load } from "./load.ts";
 
-export const parts = ["machine", "three", "locks", "contention", "loss", "disks", "five"] as const;
+export const parts = [
+  "machine",
+  "three",
+  "locks",
+  "contention",
+  "loss",
+  "disks",
+  "five",
+  "width",
+] as const;
 export type Part = (typeof parts)[number];
 export type WarmUpCounts = { readonly writes: number; readonly single: number };
 

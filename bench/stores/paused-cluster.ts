@@ -50,7 +50,7 @@ export async function startPausedCluster(
   const places = cluster.layout.datacenters;
   const apis = places.map((place) => apiUrl(place));
   const url = (external ?? storeUrl)(places[0] as DatacenterPlace);
-  const database = await (store === "redis" ? describeRedis(url) : describePostgres(url));
+  const database = await describeDatabase(store, url);
   const pause = () => {
     // After Ctrl-C the cluster is shutting down, which a paused process cannot do.
     if (!scope.signal.aborted) signalAll(cluster, "SIGSTOP");
@@ -104,7 +104,12 @@ async function schemasIn(
   };
 }
 
-export async function describeRedis(url: string): Promise<string> {
+/** Its name and version. */
+export function describeDatabase(store: StoreChoice, url: string): Promise<string> {
+  return store === "redis" ? describeRedis(url) : describePostgres(url);
+}
+
+async function describeRedis(url: string): Promise<string> {
   const info = `${await inspectRedis(url).call("INFO", "server")}`;
   const valkey = /^valkey_version:(\S+)/m.exec(info)?.[1];
   return valkey === undefined

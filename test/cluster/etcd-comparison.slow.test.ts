@@ -3,15 +3,16 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { readResults } from "../../bench/etcd/files.ts";
 import { findEtcd, findGo, goModule } from "../../bench/etcd/programs.ts";
 import { reportOf } from "../../bench/etcd/report.ts";
 import { summaryRows } from "../../bench/etcd/summary.ts";
+import { widthRows } from "../../bench/etcd/width-rows.ts";
 import { batchKeys } from "../../bench/etcd/workloads.ts";
 import { portIsTaken } from "../../cli/dev/processes.ts";
 import { build, distIsCurrent } from "../../scripts/build.mjs";
-import { cacheFolder } from "../../scripts/tools.mjs";
+import { cacheFolder, hasPython } from "../../scripts/tools.mjs";
 import { freeBase } from "../support/cluster.ts";
 import { runNode } from "../support/run-node.ts";
 
@@ -34,9 +35,8 @@ test("the load generator and the relay pass go vet and their Go tests", { skip }
   }
 });
 
-test("the comparison measures each ratio of the summary, draws the charts, and leaves nothing behind", {
-  skip,
-}, async (t) => {
+/** Runs the comparison, and checks that it prints its report and leaves nothing behind. */
+async function compare(t: TestContext, options: string[]) {
   if (!distIsCurrent()) build();
   // In the cache, because the temporary folder may be in memory, which the comparison refuses.
   mkdirSync(cacheFolder(), { recursive: true });
@@ -44,21 +44,30 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const out = join(folder, "results.json");
   const port = await freeBase();
-  const tiny = [
-    "--parts=machine,three,locks,contention,loss,disks",
-    "--pairs=1",
-    "--seconds=0.1",
-    "--warmup-writes=100",
-    "--warmup-single=10",
-  ];
+  const tiny = ["--pairs=1", "--seconds=0.1", "--warmup-writes=100", "--warmup-single=10"];
   const { code, output } = await runNode(
-    ["bench/etcd.ts", ...tiny, `--out=${out}`, `--port=${port}`],
+    ["bench/etcd.ts", ...tiny, ...options, `--out=${out}`, `--port=${port}`],
     { TMPDIR: folder },
   );
   assert.equal(code, 0, output);
 
   const results = readResults(out);
   assert.ok(output.includes(reportOf(results)), output);
+  assert.deepEqual(
+    readdirSync(folder).filter((name) => name.startsWith("epoxy-")),
+    [],
+  );
+  for (let offset = 0; offset < 50; offset++)
+    assert.equal(await portIsTaken(port + offset), false, `port ${port + offset}`);
+  return { folder, results };
+}
+
+test("the comparison measures each ratio of the summary, and draws the charts", {
+  skip,
+}, async (t) => {
+  const { folder, results } = await compare(t, [
+    "--parts=machine,three,locks,contention,loss,disks",
+  ]);
   assert.match(results.versions.etcd ?? "", /^etcd 3\.6\./);
   // So short a run may use less than one tick of CPU time. It has no five regions.
   const hasSlowDisk = !results.incidents.some((text) =>
@@ -109,11 +118,28 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
     results.usage?.map(({ serverMiB }) => serverMiB.filter((each) => each > 0).length),
     [36, 36],
   );
+});
 
-  assert.deepEqual(
-    readdirSync(folder).filter((name) => name.startsWith("epoxy-")),
-    [],
-  );
-  for (let offset = 0; offset < 50; offset++)
-    assert.equal(await portIsTaken(port + offset), false, `port ${port + offset}`);
+test("the part width measures each figure of each row, for both stores", { skip }, async (t) => {
+  const rows = widthRows.filter(({ id }) => id !== "python" || hasPython());
+  // One more key than etcd takes in a transaction.
+  const { results } = await compare(t, [
+    "--parts=width",
+    `--keys=${batchKeys + 1}`,
+    `--rows=${rows.map(({ id }) => id)}`,
+  ]);
+  for (const candidate of ["etcd", "epoxy"]) {
+    const runs = results.width?.filter((run) => run.candidate === candidate) ?? [];
+    assert.deepEqual(
+      runs.map(({ row, figures }) => [row, Object.keys(figures).sort()]),
+      rows.map(({ id, figures }) => [
+        id,
+        id === "python" && candidate === "etcd" ? [] : Object.keys(figures).sort(),
+      ]),
+    );
+    // An event may be early, and so few writes may use less than one tick of CPU time.
+    for (const { row, figures } of runs)
+      for (const [name, figure] of Object.entries(figures))
+        assert.ok(figure > 0 || /^(event|watched cpuMs)/.test(`${row} ${name}`), `${row} ${name}`);
+  }
 });

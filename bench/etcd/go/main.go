@@ -1,11 +1,12 @@
 // The parts of `npm run bench -- etcd` that need Go: the load generators, the relay, the
-// emulated disk and the administration of etcd.
+// emulated disk, the measurement of a command and the administration of etcd.
 //
 // Each runs as a process of its own, so that its CPU time can be reported apart. It reads one JSON
 // request a line from standard input, and writes any number of {"event":…} lines and then one
 // {"result":…} or {"error":…}. It ends when standard input closes.
 //
-// `on-disk SOCKET PROGRAM ARGUMENTS…` is the exception: it becomes that program, on the emulated disk.
+// There are two exceptions. `on-disk SOCKET PROGRAM ARGUMENTS…` becomes that program, on the emulated
+// disk, and `import ENDPOINT FILE` writes the keys of an export to etcd.
 package main
 
 import (
@@ -18,6 +19,13 @@ func main() {
 	if len(os.Args) > 3 && os.Args[1] == "on-disk" {
 		fmt.Fprintln(os.Stderr, execOnDisk(os.Args[2], os.Args[3:]))
 		os.Exit(1)
+	}
+	if len(os.Args) == 4 && os.Args[1] == "import" {
+		if err := importIntoEtcd(os.Args[2], os.Args[3]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
 	}
 	role := ""
 	if len(os.Args) == 2 {
@@ -32,10 +40,12 @@ func main() {
 		serve(new(relay).handle)
 	case "disk":
 		serve(new(disk).handle)
+	case "command":
+		serve(runCommand)
 	case "admin":
 		serve(administer)
 	default:
-		fmt.Fprintln(os.Stderr, "give one of load, loss, relay, disk, on-disk and admin")
+		fmt.Fprintln(os.Stderr, "give one of load, loss, relay, disk, on-disk, command, import and admin")
 		os.Exit(2)
 	}
 }

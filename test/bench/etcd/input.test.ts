@@ -23,7 +23,7 @@ test("by default all parts run five times after the full warm-up, and parts alwa
   assert.deepEqual(
     [parts, pairs, warmUp],
     [
-      ["machine", "three", "locks", "contention", "loss", "disks", "five"],
+      ["machine", "three", "locks", "contention", "loss", "disks", "five", "width"],
       5,
       { writes: 100_000, single: 20_000 },
     ],
@@ -39,6 +39,13 @@ test("--only reads runs the regions after a short warm-up", () => {
 test("the loss of a region has a short warm-up only when it runs alone", () => {
   assert.deepEqual(settingsOf({ parts: "loss" }).warmUp, { writes: 5_000, single: 3_000 });
   assert.deepEqual(settingsOf({ parts: "loss,three" }).warmUp, settingsOf({}).warmUp);
+});
+
+test("the part width has all rows on 1,000 and 100,000 keys, unless some are chosen", () => {
+  const all = settingsOf({ parts: "width" });
+  assert.deepEqual([all.rows.length, all.keys, all.store], [15, [1_000, 100_000], "redis"]);
+  const some = settingsOf({ parts: "width", rows: "import,count", keys: "20", store: "postgres" });
+  assert.deepEqual([some.rows, some.keys, some.store], [["count", "import"], [20], "postgres"]);
 });
 
 test("the stored results still print", () => {
@@ -72,6 +79,12 @@ test("a wrong option is refused by name", () => {
     [{ only: "writes" }, /--only takes reads or tail/],
     [{ only: "tail", parts: "loss" }, /--only tail loses no region/],
     [{ only: "reads", parts: "machine" }, /leave machine out of --parts/],
+    [{ only: "tail", parts: "width" }, /leave width out of --parts/],
+    [{ rows: "count" }, /--rows applies only to the part width/],
+    [{ parts: "machine,width", store: "postgres" }, /--store applies only to the part width/],
+    [{ parts: "width", rows: "count,scan" }, /--rows has no row "scan": choose from get, count/],
+    [{ parts: "width", keys: "1000,many" }, /--keys must be a whole number/],
+    [{ parts: "width", store: "etcd" }, /--store takes redis or postgres/],
     [{ pairs: "0" }, /--pairs must be a whole number from 1/],
     [{ seconds: "soon" }, /--seconds must be a number/],
     [{ "warmup-writes": "1e5" }, /--warmup-writes must be a whole number/],

@@ -336,3 +336,35 @@ describe("the chart", () => {
     assert.equal(chartOf(resultsOf([runOf("epoxy", "write-1", 0)])), null);
   });
 });
+
+describe("the part width", () => {
+  const widthOf = (row: string, name: string, byCandidate: Record<string, number[]>) =>
+    Object.entries(byCandidate).flatMap(([candidate, values]) =>
+      values.map((value, round) => ({
+        row,
+        keys: 1_000,
+        candidate,
+        round,
+        figures: { [name]: value },
+      })),
+    ) as NonNullable<Results["width"]>;
+
+  test("has the ratios within a round, to etcd and to the baseline", () => {
+    const width = widthOf("get", "cpuMs", {
+      etcd: [10, 20],
+      baseline: [400, 300],
+      epoxy: [100, 150],
+    });
+    assertHasRows(
+      resultsOf([], { baseline: "abcdef0", width }),
+      "| get: CPU time of the command in ms | 15 (10 to 20) | 350 (300 to 400) | 125 (100 to 150) | 8.75 (7.50 to 10.00) | 0.38 (0.25 to 0.50) |",
+    );
+  });
+
+  test("has no ratio to an event that came before its write's response", () => {
+    assertHasRows(
+      resultsOf([], { width: widthOf("event", "p50Ms", { etcd: [-0.1], epoxy: [0.4] }) }),
+      "| an event after its write's response, 100 writes a second: p50 in ms | -0.10 | 0.40 |  |",
+    );
+  });
+});
