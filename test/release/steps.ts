@@ -142,7 +142,7 @@ export const steps: readonly Step[] = [
     name: "upgrade",
     what: "A rolling upgrade from the previous release and back, without a failed request. The stores, workflows, backup and export of each older release, after all its processes were killed under load",
     limit:
-      "The unfinished membership change waits for a datacenter that has not started. Learners and locks only in the rolling upgrade.",
+      "The unfinished membership change waits for a datacenter that has not started. Learners and locks only in the rolling upgrade, whose programs slow down while a datacenter joins.",
     commands: [
       // The words are the store, the servers of each datacenter, and the learners.
       ...["redis 1 2", "postgres 1 2", "redis 2", "postgres 2"].map(
