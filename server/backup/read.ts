@@ -36,11 +36,9 @@ export type Source =
  * @throws EpoxyError badRequest if the file is corrupt or is not a backup
  */
 export async function checkBackup(source: Source): Promise<Backup> {
-  const entries = readBackupEntries(source);
-  for (;;) {
-    const { done, value } = await entries.next();
-    if (done === true) return value;
-  }
+  const { batches, end } = openBackup(source);
+  for await (const _ of batches);
+  return end();
 }
 
 /**
@@ -68,16 +66,28 @@ export async function readBackupHead(file: string): Promise<Head | null> {
  * @throws EpoxyError badRequest if the file is corrupt or is not a backup
  */
 export async function* readBackupEntries(source: Source): AsyncGenerator<BackupEntry, Backup> {
+  const { batches, end } = openBackup(source);
+  for await (const entries of batches) yield* entries;
+  return end();
+}
+
+/** Each chunk gives one batch, since awaiting an entry costs more than parsing it. */
+function openBackup(source: Source): {
+  readonly batches: AsyncIterable<readonly BackupEntry[]>;
+  end(): Backup;
+} {
   const { name, read } =
     typeof source === "string" ? { name: source, read: () => createReadStream(source) } : source;
-  const reader = createBackupParser(name);
-  try {
-    for await (const chunk of inUtf8(uncompressed(read()))) yield* reader.take(chunk);
-  } catch (error) {
-    if (error instanceof EpoxyError) throw error;
-    throw new EpoxyError("badRequest", `${name}: ${whyUnreadable(error)}`);
+  const { take, end } = createBackupParser(name);
+  async function* batches(): AsyncGenerator<readonly BackupEntry[]> {
+    try {
+      for await (const chunk of inUtf8(uncompressed(read()))) yield take(chunk);
+    } catch (error) {
+      if (error instanceof EpoxyError) throw error;
+      throw new EpoxyError("badRequest", `${name}: ${whyUnreadable(error)}`);
+    }
   }
-  return reader.end();
+  return { batches: batches(), end };
 }
 
 /**
@@ -92,32 +102,34 @@ export function createBackupParser(name: string): {
   const hash = createHash("sha256");
   const decoder = new TextDecoder();
   let rest = "";
+  /** The lines of a chunk are hashed together, because each `update` has a high fixed cost. */
+  let unhashed = "";
   let head = null as Head | null;
   let end = null as End["end"] | null;
   let floor: number | null = null;
   let entries = 0;
   let number = 0;
-  function takeLine(line: string): readonly BackupEntry[] {
+  function takeLine(line: string): BackupEntry | null {
     number++;
-    if (end !== null && line.trim() === "") return [];
+    if (end !== null && line.trim() === "") return null;
     if (end !== null) throw corrupt(name, `something follows its end, in line ${number}`);
     const parsed = parse(name, line, number);
     if ("end" in parsed && number > 1) {
       end = (parsed as End).end;
-      return [];
+      return null;
     }
     // git or an editor may have converted the line ends to CRLF.
-    hash.update(`${line.trimEnd()}\n`);
+    unhashed += `${line.trimEnd()}\n`;
     if (number === 1) {
       head = headOf(name, parsed as Head);
-      return [];
+      return null;
     }
     if ("floor" in parsed) {
       floor = (parsed as FloorLine).floor;
-      return [];
+      return null;
     }
     entries++;
-    return [entryOf(name, parsed as EntryLine, number)];
+    return entryOf(name, parsed as EntryLine, number);
   }
   return {
     take(chunk) {
@@ -127,14 +139,17 @@ export function createBackupParser(name: string): {
       // `rest` is not searched again, which would take quadratic time for a long line.
       lines[0] = `${rest}${lines[0]}`;
       rest = lines.pop() ?? "";
-      return lines.flatMap(takeLine);
+      const taken = lines.map(takeLine).filter((entry) => entry !== null);
+      hash.update(unhashed);
+      unhashed = "";
+      return taken;
     },
     end() {
       const last = rest + decoder.decode();
       if (last !== "") takeLine(last);
       if (head === null) throw corrupt(name, "it is empty");
       if (end === null) throw corrupt(name, "its end is missing: it was truncated");
-      if (end.entries !== entries || end.sha256 !== hash.digest("hex"))
+      if (end.entries !== entries || end.sha256 !== hash.update(unhashed).digest("hex"))
         throw corrupt(name, "its checksum does not fit");
       if (head.epoxyBackup === FORMAT && !Number.isSafeInteger(floor))
         throw corrupt(name, "its floor is missing");
