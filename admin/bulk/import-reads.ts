@@ -1,7 +1,8 @@
 /** The reads of a move and of an import, for the commands and the console. */
 
 import type { Client } from "../../epoxy-client/src/client.ts";
-import type { Bytes, WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { type Bytes, lengthOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import type { KeyResponse } from "../../epoxy-client/src/core/types.ts";
 
 type Destination = {
@@ -15,24 +16,36 @@ type Destination = {
 /** Fewer keys are read about as fast as the prefix is listed. */
 const manyKeys = 256;
 const listTimeoutMs = 2_000;
+/** After a read of more characters than this, the next one would probably not fit a response. */
+const largeChars = 1024 * 1024;
 
 /**
- * Returns a function that reads keys. Reading each key costs more than writing it in a
- * batch, so one list replaces all reads if the prefix is empty. That list may fail, for example
- * because the token covers only a part of the prefix. With `isRetry`, each key is read.
+ * Returns a function that reads up to 512 keys. One list replaces all reads if the prefix is empty.
+ * That list may fail, for example because the token covers only a part of the prefix. With
+ * `isRetry`, the keys are read in any case.
  */
 export function createImportReader(
-  client: Pick<Client, "get" | "list">,
+  client: Pick<Client, "get" | "getMany" | "list">,
   { prefix, keyCount, read = "linearizable", signal }: Destination,
 ): (keys: readonly WireBytes[], isRetry?: boolean) => Promise<(KeyResponse | null)[]> {
   let isEmpty = keyCount < manyKeys ? Promise.resolve(false) : undefined;
+  let areLarge = false;
+  const readEach = (keys: readonly WireBytes[]) =>
+    Promise.all(keys.map((key) => client.get(key, { read, signal })));
+  const readTogether = (keys: readonly WireBytes[]) =>
+    client.getMany(keys, { read, signal }).catch((error: unknown) => {
+      if (error instanceof NothingHappened && error.status === 413) return readEach(keys);
+      throw error;
+    });
   return async (keys, isRetry = false) => {
     isEmpty ??= client.list({ prefix, limit: 1, read, timeoutMs: listTimeoutMs, signal }).then(
       ({ entries, cursor }) => entries.length === 0 && cursor === null,
       () => false,
     );
-    return !isRetry && (await isEmpty)
-      ? keys.map(() => null)
-      : Promise.all(keys.map((key) => client.get(key, { read, signal })));
+    if (!isRetry && (await isEmpty)) return keys.map(() => null);
+    // Concurrent reads of single keys are multiplexed.
+    const found = await (areLarge || keys.length === 1 ? readEach : readTogether)(keys);
+    areLarge = found.reduce((sum, entry) => sum + lengthOf(entry?.value), 0) > largeChars;
+    return found;
   };
 }

@@ -17,7 +17,10 @@ import { createImportReader } from "./import-reads.ts";
 import { buildMoveTxn, isSkipped, type Move, type Pair, planStep, type Step } from "./move-plan.ts";
 
 export type Mover = {
-  readonly client: Pick<Client, "get" | "list" | "listAll" | "count" | "propose" | "raw">;
+  readonly client: Pick<
+    Client,
+    "get" | "getMany" | "list" | "listAll" | "count" | "propose" | "raw"
+  >;
   readonly move: Move;
   readonly signal?: AbortSignal | undefined;
   /** Whether the user has agreed to a step. By default, `move` alone decides. */

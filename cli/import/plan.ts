@@ -61,7 +61,7 @@ type Wanted = {
   readonly ttlMs: number | undefined;
   readonly keepsHeader: boolean;
 };
-type Reader = Pick<Client, "get" | "list" | "listAll" | "raw">;
+type Reader = Pick<Client, "get" | "getMany" | "list" | "listAll" | "raw">;
 
 /** The reads in flight. Each may return 1 MiB. */
 const READS_MAX = 128;

@@ -99,3 +99,24 @@ test("a permanent key that keeps changing is overwritten", async (t) => {
   });
   assert.deepEqual([code, (await client.get("k")).value], [0, "imported"]);
 });
+
+test("an import reads many keys in one request, and finds the leader's key among them", async (t) => {
+  const { run, client, fill, reads } = await importStage(t);
+  const keys = Array.from({ length: 500 }, (_, i) => `k/${i}`);
+  await fill(Object.fromEntries(keys.map((key) => [key, "old"])));
+  await client.elect("leader", "paris", { ttlMs: DAY_MS });
+  const input = linesOf(keys.toSpliced(300, 0, "leader"));
+  const { written, skipped } = JSON.parse((await run("import - --json", { input })).stdout);
+  assert.deepEqual([written, skipped.keys], [500, ["leader"]]);
+  assert.ok(reads.length <= 4, `${reads}`);
+});
+
+test("an import reads keys separately if their values exceed one response", async (t) => {
+  const { run, client } = await importStage(t);
+  const keys = ["a", "b", "c", "d"];
+  for (const key of keys) await client.put(key, "x".repeat(1_000_000));
+  await client.elect("leader", "paris", { ttlMs: DAY_MS });
+  const { stdout } = await run("import - --json", { input: linesOf([...keys, "leader"]) });
+  const { written, skipped } = JSON.parse(stdout);
+  assert.deepEqual([written, skipped.keys], [4, ["leader"]]);
+});

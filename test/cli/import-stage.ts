@@ -39,6 +39,7 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
   const client = virtualClient(t, { endpoints: [urlOf(2)], token });
   const txns = [];
   const paths = [];
+  const reads = [];
   return {
     cluster,
     servers,
@@ -48,6 +49,8 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
     txns,
     /** Of the requests for which the client has no method. */
     paths,
+    /** The number of keys in each request that reads by name. */
+    reads,
     /** In `words`, `./` stands for the temporary folder. */
     run(
       words: string,
@@ -65,6 +68,8 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
         const real = virtualClient(t, options);
         return {
           ...real,
+          get: (...args) => reads.push(1) && real.get(...args),
+          getMany: (keys, given) => reads.push(keys.length) && real.getMany(keys, given),
           list: (query) => aroundList(real.list, query),
           put: (...args) => aroundPut(() => real.put(...args)),
           snapshot: (query) => aroundSnapshot(real.snapshot, query),

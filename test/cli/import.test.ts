@@ -49,6 +49,7 @@ async function importing(
   const createClient = (options) => ({
     ...steadyClient(options),
     get: async () => null,
+    getMany: async (keys) => keys.map(() => null),
     list: async () => ({ entries: [], cursor: null }),
   });
   const ran = await runCli(["import", file, "--api", stub.url, ...more], { createClient });

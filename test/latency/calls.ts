@@ -70,6 +70,7 @@ export function clientCalls(scene: Scene, { connect }: Clients, home: number): C
       put,
     ),
     get: call((key) => client.get(key), put),
+    getMany: call((key) => client.getMany([key, `${key}/absent`]), put),
     'get with read: "local"': call((key) => client.get(key, { read: "local" }), put),
     'get with read: "optimistic"': call((key) => client.get(key, { read: "optimistic" }), put),
     "get with maxAgeMs": call((key) => client.get(key, bounded), putAndRead),
