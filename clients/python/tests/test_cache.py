@@ -160,17 +160,18 @@ def test_a_cache_without_progress_does_not_open(proxy, key):
         client.cache(key)
 
 
-def test_a_listener_may_fail_and_may_call_its_client(db, key, caplog):
+@pytest.mark.parametrize("error", [KeyError, asyncio.CancelledError])
+def test_a_listener_may_fail_and_may_call_its_client(db, key, caplog, error):
     def listener(now, _):
         seen.put(db.get(now.key))
-        raise KeyError
+        raise error
 
     seen = queue.SimpleQueue()
     with db.cache(key, change=listener):
         for value in (b"a", b"b"):
             db.put(key, value)
             assert seen.get(timeout=120) == value
-    assert caplog.records[0].exc_info[0] is KeyError
+    assert caplog.records[0].exc_info[0] is error
 
 
 def test_a_listener_may_close_its_client(db, proxied, key):
@@ -191,6 +192,40 @@ def test_an_async_listener_sees_the_whole_transaction(url, key):
             assert await asyncio.wait_for(seen.get(), 120) == [b"v", b"v"]
 
     asyncio.run(main())
+
+
+def test_an_async_listener_may_await_a_cancelled_task(url, key, caplog):
+    async def main():
+        async def listener(now, _):
+            await seen.put(now.value)
+            await cancelled
+
+        seen, cancelled = asyncio.Queue(), asyncio.create_task(asyncio.sleep(0))
+        cancelled.cancel()
+        async with AsyncClient([url], timeout=60) as db, db.cache(key, change=listener):
+            for value in (b"a", b"b"):
+                await db.put(key, value)
+                assert await asyncio.wait_for(seen.get(), 120) == value
+
+    asyncio.run(main())
+    assert caplog.records[0].exc_info[0] is asyncio.CancelledError
+
+
+def test_closing_a_cache_cancels_its_async_listener(url, key, caplog):
+    async def main():
+        async def listener(*_):
+            called.set()
+            await asyncio.Event().wait()
+
+        called = asyncio.Event()
+        async with AsyncClient([url], timeout=60) as db:
+            cache = await db.cache(key, change=listener)
+            await db.put(key, "v")
+            await asyncio.wait_for(called.wait(), 120)
+            await asyncio.wait_for(cache.close(), 120)
+
+    asyncio.run(main())
+    assert not caplog.records
 
 
 def test_a_cancellation_at_any_step_leaves_no_task(url, key):

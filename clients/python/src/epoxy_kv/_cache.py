@@ -27,17 +27,20 @@ Notify = Callable[[Listener, list[Change]], Awaitable[None]]
 
 
 @contextmanager
-def logged() -> Iterator[None]:
-    """An exception of a listener must not end its cache."""
+def logged(task: asyncio.Task[object] | None = None) -> Iterator[None]:
+    """An exception of a listener must not end its cache, unless the cache's `task` is cancelled."""
     try:
         yield
-    except Exception:
+    except (Exception, asyncio.CancelledError) as error:
+        # A listener also gets this error from any cancelled task or future that it awaits.
+        if isinstance(error, asyncio.CancelledError) and task and task.cancelling():
+            raise
         logger.exception("the change function of a cache failed")
 
 
 async def notify_on_loop(listener: Listener, changes: list[Change]) -> None:
     for change in changes:
-        with logged():
+        with logged(asyncio.current_task()):
             if inspect.isawaitable(result := listener(*change)):
                 await result
 
