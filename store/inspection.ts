@@ -4,7 +4,7 @@
  */
 
 import { hashOfLease, hashOfState } from "../proposals/core/digest.ts";
-import { READ_TOGETHER } from "../proposals/core/page-size.ts";
+import { countTogether, READ_TOGETHER } from "../proposals/core/page-size.ts";
 import { CorruptRecord, type ReplicatedKind, type StoreIntegrity } from "../proposals/ports.ts";
 import type { InspectedRecord } from "../protocol/messages.ts";
 import type { KeyState, LeaseState, RecordKind, Records } from "../protocol/types.ts";
@@ -21,8 +21,8 @@ export type InspectionParts = {
 
 /** The names of one command. Redis serves nothing else meanwhile. */
 const NAMES_TOGETHER = 1_024;
-/** Records of up to this size, on average, are read in the larger groups. */
-const SMALL_BYTES = 32 * 1024;
+/** About the most bytes of records in one read. */
+const READ_BYTES = 4 * 1024 * 1024;
 /** Names are also sent to peers, so they count this many times in `bytesMax`. */
 const NAME_WEIGHT = 16;
 
@@ -59,7 +59,7 @@ async function inspect(
     while (names.length > 0) {
       const some = names.splice(0, together);
       const size = await readInto(parts, some, records);
-      together = size < SMALL_BYTES * some.length ? READ_TOGETHER.most : READ_TOGETHER.least;
+      together = countTogether(some.length, size, READ_BYTES);
       count += some.length;
       bytes += size;
       from = `${some.at(-1)}\0`;

@@ -95,6 +95,7 @@ export function outcomesName(processId: string): string {
 
 export { ATTACHMENT_PREFIX, attachmentName, parseStateName, REPLICATED_KINDS, stateName };
 export const VALUE_PREFIX: string = stateName("value", "");
+export const VALUES_END = afterPrefix(VALUE_PREFIX) as string;
 /**
  * In Redis, it replaces VALUE_PREFIX in the name of a tombstone. It sorts after all other prefixes.
  */

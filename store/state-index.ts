@@ -5,7 +5,7 @@
 
 import type { IdRange, Store } from "../proposals/ports.ts";
 import type { Key } from "../protocol/types.ts";
-import type { Backend } from "./backend.ts";
+import type { Backend, MemberRange } from "./backend.ts";
 import {
   ATTACHMENT_PREFIX,
   afterPrefix,
@@ -13,39 +13,35 @@ import {
   parseAttachmentName,
   parseStateName,
   stateName,
+  VALUE_PREFIX,
 } from "./keys.ts";
 
-export type StateIndex = Pick<Store, "recordIds" | "leaseKeys" | "leasesOfKeys" | "scanState"> & {
+export type StateIndex = Pick<
+  Store,
+  "recordIds" | "liveKeys" | "leaseKeys" | "leasesOfKeys" | "scanState"
+> & {
   /** The names as they are stored, for tests of the stored format. */
   stateNames(range: IdRange & { readonly prefix: string }): Promise<string[]>;
 };
 
-export function createStateIndex(backend: Pick<Backend, "stateMembers">): StateIndex {
-  const stateNames: StateIndex["stateNames"] = async ({ prefix, after, limit, live = false }) => {
-    const exclusive = after !== null && after >= prefix;
-    return backend.stateMembers(
-      { from: exclusive ? after : prefix, exclusive, before: afterPrefix(prefix), live },
-      limit,
-    );
-  };
-  /** The names that start with `base + prefix`, without `base`. */
-  const suffixes = async (
-    base: string,
-    prefix: string,
-    { after, limit, live = false }: IdRange,
-  ): Promise<string[]> => {
-    const names = await stateNames({
-      prefix: base + prefix,
-      after: after === null ? null : base + after,
-      limit,
-      live,
-    });
+export function createStateIndex(
+  backend: Pick<Backend, "stateMembers" | "liveMembers">,
+): StateIndex {
+  const stateNames: StateIndex["stateNames"] = async (range) =>
+    backend.stateMembers(membersOf("", range), range.limit);
+  /** The names of the range under `base`, without `base`. */
+  const suffixes = async (base: string, range: IdRange): Promise<string[]> => {
+    const names = await backend.stateMembers(membersOf(base, range), range.limit);
     return names.map((name) => name.slice(base.length));
   };
   return {
     stateNames,
-    recordIds: (kind, page) => suffixes(stateName(kind, ""), page.prefix ?? "", page),
-    leaseKeys: (lease, page) => suffixes(attachmentName(lease, ""), "", page) as Promise<Key[]>,
+    recordIds: (kind, range) => suffixes(stateName(kind, ""), range),
+    async liveKeys(range) {
+      const names = await backend.liveMembers(membersOf(VALUE_PREFIX, range), range.limit);
+      return names?.map((name) => name.slice(VALUE_PREFIX.length) as Key) ?? null;
+    },
+    leaseKeys: (lease, page) => suffixes(attachmentName(lease, ""), page) as Promise<Key[]>,
     async leasesOfKeys({ after, limit }) {
       const afterKeys = after === null ? null : afterPrefix(attachmentName(after, ""));
       const names = await stateNames({ prefix: ATTACHMENT_PREFIX, after: afterKeys, limit });
@@ -56,4 +52,10 @@ export function createStateIndex(backend: Pick<Backend, "stateMembers">): StateI
       return names.map((name) => ({ cursor: name, ref: parseStateName(name) }));
     },
   };
+}
+
+function membersOf(base: string, { prefix = "", after, live = false }: IdRange): MemberRange {
+  const exclusive = after !== null && after >= prefix;
+  const from = base + (exclusive ? after : prefix);
+  return { from, exclusive, before: afterPrefix(base + prefix), live };
 }

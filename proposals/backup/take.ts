@@ -9,6 +9,7 @@ import type { Limits } from "../../protocol/limits.ts";
 import { decodeMembers } from "../../protocol/members.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import { MEMBERS_KEY } from "../core/context.ts";
+import { createKeyScan } from "../core/key-scan.ts";
 import { changeBytes, FIRST_PAGE_SIZE, nextPageSize, READ_TOGETHER } from "../core/page-size.ts";
 import { CorruptRecord, type Store } from "../ports.ts";
 
@@ -44,10 +45,10 @@ export async function* takeBackup(
   let position = await store.lastChange();
   const snapshotEpoch = await readSnapshotEpoch(store);
   if (snapshotEpoch === null) throw resyncing();
-  for (let after: string | null = null, isLast = false; !isLast; ) {
-    const limit = keysPageSize;
-    const ids: string[] = await store.recordIds("value", { after, limit });
-    const keys = (ids as Key[]).filter((key) => key !== "");
+  const take = createKeyScan(store, {});
+  for (let after: Key | null = null, isLast = false; !isLast; ) {
+    const taken = await take({ after, count: keysPageSize, ahead: Infinity });
+    const keys = taken.keys.filter((key) => key !== "");
     const states = await store.read("value", keys);
     const page = await entriesOf(
       store,
@@ -60,8 +61,8 @@ export async function* takeBackup(
       limits.pageBytesMax,
       READ_TOGETHER.most,
     );
-    after = ids.at(-1) ?? null;
-    isLast = ids.length < limit;
+    after = taken.keys.at(-1) ?? null;
+    isLast = taken.isLast;
     // The store retains a limited number of changes, so read them after each page. The backup is
     // consistent as of its last change.
     for (const newest = await store.lastChange(); position !== newest; ) {

@@ -3,7 +3,6 @@
  * commands on the connection.
  */
 
-import type { Limits } from "../../protocol/limits.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
 import type { Change, Write } from "../../protocol/types.ts";
 import { previousWeight } from "../../protocol/wire/weight.ts";
@@ -53,8 +52,22 @@ export const READ_TOGETHER = { least: 32, most: 128 };
 
 /**
  * How many records (or changes) of a page to read next, when the first `read` of them had `bytes`.
+ * They are small if the larger number of them would have less than `bytesMax`.
  */
-export function countTogether(read: number, bytes: number, limits: Limits): number {
-  const areSmall = read > 0 && (bytes / read) * READ_TOGETHER.most < limits.pageBytesMax;
+export function countTogether(read: number, bytes: number, bytesMax: number): number {
+  const areSmall = read > 0 && (bytes / read) * READ_TOGETHER.most < bytesMax;
   return areSmall ? READ_TOGETHER.most : READ_TOGETHER.least;
+}
+
+/** A write shares the store's connection with 32 pages of lists, and waits for one read of each. */
+export const LIST_READ_BYTES = 128 * 1024;
+const NAMES_TOGETHER_MAX = 1_024;
+
+/** How many names to read from the index after these. */
+export function namesTogether(names: readonly string[]): number {
+  return nextPageSize(
+    names.map(({ length }) => length),
+    LIST_READ_BYTES,
+    NAMES_TOGETHER_MAX,
+  );
 }

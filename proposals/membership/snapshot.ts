@@ -28,7 +28,7 @@ export async function handleSnapshotPage(ctx: Context, cursor: string): Promise<
     at < entries.length;
     at += together.length
   ) {
-    together = entries.slice(at, at + countTogether(at, bytes, ctx.limits));
+    together = entries.slice(at, at + countTogether(at, bytes, ctx.limits.pageBytesMax));
     const found = await readEntries(scans, together);
     for (const [i, write] of found.entries()) {
       if (write === null) continue;
@@ -100,7 +100,7 @@ async function changesBetween(ctx: Context, after: string, last: string) {
   let bytes = 0;
   while (position !== last && changes.length < ctx.limits.snapshotChangesEntries) {
     const count = Math.min(
-      countTogether(changes.length, bytes, ctx.limits),
+      countTogether(changes.length, bytes, ctx.limits.pageBytesMax),
       ctx.limits.snapshotChangesEntries - changes.length,
     );
     const page = await (ctx.store.scans ?? ctx.store).changes(

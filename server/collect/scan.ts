@@ -39,7 +39,7 @@ export async function readBlocks(
   for (let bytes = 0; summaries.length < keys.length && bytes <= limits.pageBytesMax; ) {
     const some = keys.slice(
       summaries.length,
-      summaries.length + countTogether(summaries.length, bytes, limits),
+      summaries.length + countTogether(summaries.length, bytes, limits.pageBytesMax),
     );
     for (const [i, state] of (await store.read("value", some)).entries()) {
       const key = some[i] as string;

@@ -46,6 +46,10 @@ function selectNames(dialect: Dialect, condition: string, order = "name"): strin
     WHERE ${condition} ${nodeIsInStep(dialect)} ORDER BY ${order} LIMIT most;`;
 }
 
+function isLiveIndexValid({ s }: Dialect): string {
+  return `EXISTS (SELECT 1 FROM pg_index WHERE indexrelid = to_regclass('${s}.${LIVE_INDEX}') AND indisvalid)`;
+}
+
 /**
  * Like `names_1`, for a range of keys, whose bounds it also takes without their prefix. Without a
  * valid index it returns tombstones too.
@@ -55,7 +59,7 @@ export function liveNamesFunction(dialect: Dialect): string {
     dialect,
     `${LIVE_NAMES}(lowest bytea, below bytea, most int8, lowest_key bytea, below_key bytea)`,
     `${enterGate(dialect)}
-    IF EXISTS (SELECT 1 FROM pg_index WHERE indexrelid = to_regclass('${dialect.s}.${LIVE_INDEX}') AND indisvalid) THEN
+    IF ${isLiveIndexValid(dialect)} THEN
       ${selectNames(dialect, `${IS_LIVE_KEY} AND ${KEY_OF_NAME} >= lowest_key AND ${KEY_OF_NAME} < below_key`, KEY_OF_NAME)}
     ELSE ${selectNames(dialect, IN_RANGE)}
     END IF;`,
@@ -93,6 +97,25 @@ export function readFunctions(dialect: Dialect): string[] {
     ),
     define("summary_1()", "", "counter, newest, digest, records, tombstones, tombstone_key_bytes"),
   ];
+}
+
+/**
+ * The names that a function returns, in one row and in any order, each after two bytes of length.
+ * A row for each would cost the driver more than the scan costs the database.
+ */
+function packedNames({ s }: Dialect, call: string): string {
+  const name = `CASE o_kind WHEN ${HEAD_ROW} THEN o_name ELSE int2send(length(o_name)::int2) || o_name END`;
+  return `SELECT o_kind, string_agg(${name}, ''), string_agg(o_bytes, '') FROM ${s}.${call} GROUP BY 1`;
+}
+
+export function allNames(dialect: Dialect): string {
+  return `${packedNames(dialect, "names_1($1, $2, $3)")} ORDER BY 1`;
+}
+
+/** An empty row of the kind LOG comes first if the names may include tombstones. */
+export function liveNames(dialect: Dialect): string {
+  return `${packedNames(dialect, `${LIVE_NAMES}($1, $2, $3, $4, $5)`)}
+    UNION ALL SELECT ${LOG}, NULL, NULL WHERE NOT ${isLiveIndexValid(dialect)} ORDER BY 1`;
 }
 
 /**

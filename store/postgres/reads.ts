@@ -3,12 +3,12 @@
 import type { TombstoneIndex } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
-import { type Backend, type BackendReads, SHORT_BYTES } from "../backend.ts";
+import { type Backend, type BackendReads, type MemberRange, SHORT_BYTES } from "../backend.ts";
 import { afterPrefix, stateName, VALUE_PREFIX } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { TAG_BYTES } from "../record-codec.ts";
 import { bytea, byteaArray, DATA, decodeBytea, LOG, recordNameOfRow, rowOf } from "./layout.ts";
-import { changesWithin, firstPlace, LIVE_NAMES } from "./read-functions.ts";
+import { allNames, changesWithin, firstPlace, liveNames } from "./read-functions.ts";
 import type { Read, ReadResult } from "./session.ts";
 
 const ANY_SIZE = 2 ** 31;
@@ -62,15 +62,14 @@ export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendRe
         .map((name) => found.get(name) ?? null)
         .map((bytes) => (bytes?.length === TAG_BYTES ? null : bytes));
     },
-    stateMembers({ from, exclusive, before, live }, limit) {
-      const lowest = exclusive ? `${from}\0` : from;
-      const below = before ?? ABOVE_ALL_NAMES;
-      const values = [bytea(lowest), bytea(below), limit];
-      if (!live || !hasLiveIndex()) return readNames(read, "names_1", values);
-      const keys = [lowest, below].map((name) =>
-        bytea(name.startsWith(VALUE_PREFIX) ? name.slice(1) : ABOVE_ALL_KEYS),
-      );
-      return readNames(read, LIVE_NAMES, [...values, ...keys]);
+    async stateMembers(range, limit) {
+      const isLive = range.live === true && hasLiveIndex();
+      return unpackNames(await scanNames(read, range, limit, isLive));
+    },
+    async liveMembers(range, limit) {
+      if (!hasLiveIndex()) return null;
+      const rows = await scanNames(read, range, limit, true);
+      return rows[0]?.[0] === LOG ? null : unpackNames(rows);
     },
     async entries({ from, step, limit, bytesMax }) {
       const lowest = step > 0 ? from : from - limit + 1;
@@ -82,6 +81,32 @@ export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendRe
     },
     firstPosition: async () => Number(decodeBytea((await read(firstPlace, [])).rows[0]?.[1])),
   };
+}
+
+async function scanNames(
+  read: Read,
+  { from, exclusive, before }: MemberRange,
+  limit: number,
+  isLive: boolean,
+): Promise<ReadResult["rows"]> {
+  const bounds = [exclusive ? `${from}\0` : from, before ?? ABOVE_ALL_NAMES];
+  const values = [...bounds.map(bytea), limit];
+  if (!isLive) return (await read(allNames, values)).rows;
+  const keys = bounds.map((name) =>
+    bytea(name.startsWith(VALUE_PREFIX) ? name.slice(1) : ABOVE_ALL_KEYS),
+  );
+  return (await read(liveNames, [...values, ...keys])).rows;
+}
+
+function unpackNames(rows: ReadResult["rows"]): string[] {
+  const packed = rows.find(([kind]) => kind === DATA)?.[1] as Buffer | undefined;
+  const names: string[] = [];
+  for (let at = 0; packed !== undefined && at < packed.length; ) {
+    const start = at + 2;
+    at = start + packed.readUInt16BE(at);
+    names.push(packed.toString("latin1", start, at));
+  }
+  return names.sort();
 }
 
 function joinSlices(rows: ReadResult["rows"]): Buffer[] {

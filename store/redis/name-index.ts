@@ -9,11 +9,10 @@ import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { Key } from "../../protocol/types.ts";
 import type { Backend, MemberRange } from "../backend.ts";
 import { isTombstone } from "../derive.ts";
-import { afterPrefix, recordName, SETS, TOMBSTONE_PREFIX, VALUE_PREFIX } from "../keys.ts";
+import { recordName, SETS, TOMBSTONE_PREFIX, VALUE_PREFIX, VALUES_END } from "../keys.ts";
 import type { RecordCodec } from "../record-codec.ts";
 import type { Script, Scripts } from "./scripts.ts";
 
-const VALUES_END = afterPrefix(VALUE_PREFIX) as string;
 const ALL_VALUES: MemberRange = { from: VALUE_PREFIX, exclusive: false, before: VALUES_END };
 
 type Parts = Pick<Backend, "read" | "readShort"> & {
@@ -26,12 +25,17 @@ type LexRange = readonly [min: string, max: string];
 
 export function createNameIndex(
   parts: Parts,
-): Required<Pick<Backend, "stateMembers" | "tombstones" | "buildLiveIndex">> {
+): Required<Pick<Backend, "stateMembers" | "liveMembers" | "tombstones" | "buildLiveIndex">> {
   /** Where the migration continues; null until this process has asked Redis. */
   let cursor: string | null = null;
   return {
     stateMembers: (range, limit) =>
       listNames(parts, limit, mainRange(range), range.live ? null : tombstoneRange(range)),
+    async liveMembers(range, limit) {
+      const bounds = mainRange(range).map(bytesOf);
+      const reply = await parts.run(parts.scripts.listLiveNames, ...bounds, limit);
+      return reply === null ? null : parseNames(reply as Buffer, limit);
+    },
     tombstones: {
       async count() {
         const [upTo, totals] = (await parts.read([SETS.indexedUpTo, SETS.tombstones])).map(
@@ -95,16 +99,21 @@ async function listNames(
   first: LexRange,
   second: LexRange | null,
 ): Promise<string[]> {
-  const lists = (await run(
+  const reply = await run(
     scripts.listNames,
     ...first.map(bytesOf),
     limit,
     ...(second ?? []).map(bytesOf),
-  )) as Buffer[][];
-  const names = lists.flat().map((member) => {
-    const name = member.toString("latin1");
-    return name.startsWith(TOMBSTONE_PREFIX) ? VALUE_PREFIX + name.slice(1) : name;
-  });
+  );
+  return parseNames(reply as Buffer, limit);
+}
+
+/** The first names in a reply of list-names.lua. */
+function parseNames(reply: Buffer, limit: number): string[] {
+  const names: string[] = [];
+  for (const list of JSON.parse(reply.toString("latin1")) as string[][])
+    for (const name of list)
+      names.push(name.startsWith(TOMBSTONE_PREFIX) ? VALUE_PREFIX + name.slice(1) : name);
   return names.sort().slice(0, limit);
 }
 

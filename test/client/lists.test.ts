@@ -67,6 +67,7 @@ test("lists, counts and deletes keys by prefix across pages", async (t) => {
   const first = await client.list({ prefix: "many/", read });
   assert.deepEqual([first.entries, typeof first.cursor], [[], "string"]);
   assert.deepEqual(await all({ prefix: "many/", read }), ["many/z"]);
+  assert.equal(await client.count({ prefix: "many/", read }), 1);
   await client.delete("many/z");
   undo();
 

@@ -1,6 +1,6 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
-/** spec/PROPOSAL.md step 61b: each mutant omits a step that makes a list linearizable. */
+/** spec/PROPOSAL.md step 61b: each mutant omits a step that makes a list or a count correct. */
 export const lists: readonly Mutant[] = [
   mutant(
     "a list waits for nothing that is open at a voter",
@@ -43,5 +43,12 @@ export const lists: readonly Mutant[] = [
     "lastConfirmed(cache.get(kind, id))",
     "cache.get(kind, id)",
     "proposals/list-ordered: yet to confirm",
+  ),
+  mutant(
+    "a count trusts an incomplete index of live keys",
+    "store/redis/scripts.ts",
+    "names + ifMigrated + sources.listNames",
+    "names + ifMigrated.slice(0, 0) + sources.listNames",
+    "stored/live-index: the index alone",
   ),
 ];

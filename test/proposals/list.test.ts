@@ -49,6 +49,19 @@ function trackReads(t: TestContext, cluster: MemoryCluster): () => string[] {
   };
 }
 
+/** Restarts the process, since a replica copies the methods of its store. */
+async function spyOnStore(t: TestContext, cluster: MemoryCluster) {
+  await cluster.process(1).stop();
+  let spies;
+  await cluster.start(1, {
+    store(real) {
+      spies = { recordIds: t.mock.fn(real.recordIds), read: t.mock.fn(real.read) };
+      return { ...real, ...spies };
+    },
+  });
+  return spies;
+}
+
 test("a page of large values ends after a few MiB, and the next one continues from there", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   const value = "v".repeat(fixedLimits.valueBytesMax);
@@ -111,12 +124,97 @@ test("without the index of live keys, it skips tombstones in batches, and return
     putAll(...names.map((name) => put(name, null, 2)), put("jobs/next", "1", 1)),
   );
   withoutLiveIndex(cluster.datacenter(1).disk);
-  const read = t.mock.getter(cluster.datacenter(1).disk, "live");
+  const { recordIds } = await spyOnStore(t, cluster);
   assert.deepEqual(await pagesOf(cluster, "jobs/", 1, 240_000), [["jobs/next"]]);
-  assert.ok(read.mock.callCount() < 20, `${read.mock.callCount()}`);
+  const reads = recordIds.mock.calls.filter(({ arguments: [, range] }) => range.prefix === "jobs/");
+  assert.ok(reads.length > 0 && reads.length < 20, `${reads.length}`);
   assert.deepEqual(await pagesOf(cluster, "jobs/", 1, 0), [[], [], ["jobs/next"]]);
   cluster.limits.listEmptyMax = 2;
   assert.deepEqual(await pagesOf(cluster, "jobs/", 1, 240_000), [[], ["jobs/next"]]);
+});
+
+describe("the reads of a full page", () => {
+  async function readsOf(t: TestContext, { keyBytes, valueBytes }) {
+    const cluster = await formed(t, { datacenters: 1 });
+    const { store } = cluster.process(1);
+    const names = Array.from({ length: 1_100 }, (_, i) => `p/${1_000 + i}`.padEnd(keyBytes, "k"));
+    await store.transact(putAll(...names.map((name) => put(name, "v".repeat(valueBytes), 1))));
+    const { recordIds, read } = await spyOnStore(t, cluster);
+    const { entries } = await cluster.replica(1).list({ ...requested, prefix: "p/" });
+    assert.deepEqual(
+      entries.map(({ key }) => key),
+      names.slice(0, 1_000),
+    );
+    const ofValues = ({ mock }) =>
+      mock.calls.flatMap(({ arguments: [kind, what] }) =>
+        kind === "value" && (what.prefix ?? what[0])?.startsWith("p/") ? [what] : [],
+      );
+    return {
+      names: ofValues(recordIds).map(({ limit }) => limit),
+      values: ofValues(read).map(({ length }) => length),
+    };
+  }
+
+  test("take the names of small keys at once, and one value more than the page has", async (t) => {
+    assert.deepEqual(await readsOf(t, { keyBytes: 8, valueBytes: 10 }), {
+      names: [32, 969],
+      values: [32, 128, 128, 128, 128, 128, 128, 128, 73],
+    });
+  });
+
+  test("take few long keys and their values at once, since writes wait behind them", async (t) => {
+    const { names, values } = await readsOf(t, { keyBytes: 1_024, valueBytes: 10 });
+    assert.deepEqual([Math.max(...names), Math.max(...values)], [127, 32]);
+  });
+});
+
+describe("a count", () => {
+  /** The count of each page. */
+  async function countsOf(cluster: MemoryCluster, input: Partial<ListInput>): Promise<number[]> {
+    const counts: number[] = [];
+    for (let after: Key | null = null; ; ) {
+      const { count, entries, folders, next } = await cluster
+        .replica(1)
+        .list({ ...requested, limit: Infinity, countOnly: true, ...input, after });
+      counts.push(count ?? entries.length + folders.length);
+      if (next === null) return counts;
+      after = next;
+    }
+  }
+
+  test("reads no record, and takes thousands of keys in a page", async (t) => {
+    const cluster = await formed(t, { datacenters: 1 });
+    const many = Array.from({ length: 16_000 }, (_, i) => put(`k${10_000 + i}`, "v", 1));
+    await cluster.process(1).store.transact(putAll(...many));
+    const keysRead = trackReads(t, cluster);
+    assert.deepEqual(await countsOf(cluster, { prefix: "k", read: "linearizable" }), [15_488, 512]);
+    assert.deepEqual(keysRead(), []);
+  });
+
+  for (const index of ["with", "without"])
+    test(`agrees with the list in each page, ${index} the index of live keys`, async (t) => {
+      const cluster = await formed(t, { datacenters: 1 });
+      if (index === "without") withoutLiveIndex(cluster.datacenter(1).disk);
+      const keys = Array.from({ length: 600 }, (_, i) => (i < 300 ? `a/${i % 6}/${i}` : `a/${i}`));
+      const writes = keys.map((key, i) => put(key, i % 3 === 0 ? null : "v", 1));
+      await cluster.process(1).store.transact(putAll(...writes, put("b", "v", 1)));
+      for (const range of [{}, { prefix: "a/" }, { prefix: "a/", delimiter: "/" }, { prefix: "c" }])
+        for (const tombstones of [false, true])
+          for (const limit of [1, 100, 1_000]) {
+            const input = { ...range, tombstones, limit };
+            const listed = await countsOf(cluster, { ...input, countOnly: false });
+            assert.deepEqual(await countsOf(cluster, input), listed, JSON.stringify(input));
+          }
+    });
+
+  test("includes a key whose record is lost, until a list has found the loss", async (t) => {
+    const cluster = await formed(t, { datacenters: 1 });
+    for (const key of ["kept", "lost"]) await cluster.propose(1, set(key, "v"));
+    cluster.datacenter(1).disk.records.delete("v:lost");
+    assert.deepEqual(await countsOf(cluster, {}), [2]);
+    await assert.rejects(pagesOf(cluster, "", 10), /has lost records/);
+    await assert.rejects(countsOf(cluster, {}), /has lost records/);
+  });
 });
 
 describe("one level of a tree", () => {

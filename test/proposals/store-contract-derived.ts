@@ -364,6 +364,16 @@ export function scanTests(check: CheckFn): void {
     );
   });
 
+  check("a scan returns keys with any bytes unchanged", async ({ open }) => {
+    const store = await open();
+    const keys = Array.from({ length: 256 }, (_, byte) => `${String.fromCharCode(byte)}\\u00e9"`);
+    await store.transact(putAll(...keys.map((key) => put(key, "1", 1))));
+    await completeLiveIndex(store);
+    const range = { after: null, limit: 300 };
+    assert.deepEqual(await store.recordIds("value", range), keys);
+    assert.deepEqual(await store.liveKeys(range), keys);
+  });
+
   check("a scan of live keys omits tombstones, and all other scans have them", async ({ open }) => {
     const store = await open();
     const last = "\xff".repeat(1_024);
@@ -397,6 +407,10 @@ export function scanTests(check: CheckFn): void {
       { prefix: "a", after: "b" },
     ];
     assert.deepEqual(await Promise.all(ranges.map(live)), [["a"], ["b"], [last], [last], []]);
+    assert.deepEqual(
+      await Promise.all([{}, ...ranges].map((range) => store.liveKeys({ ...all, ...range }))),
+      [["", "a", "b", last], ["a"], ["b"], [last], [last], []],
+    );
     assert.deepEqual(await store.recordIds("value", { prefix: "b", after: "b1", limit: 9 }), [
       "b2",
     ]);

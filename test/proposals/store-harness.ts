@@ -82,7 +82,7 @@ export type CheckFn = (title: string, body: (harness: Harness) => Promise<void>)
 
 /** Makes scans of the live keys return tombstones too, as Redis does before cluster format 9. */
 export function withoutLiveIndex(disk: MemoryDisk): void {
-  Object.defineProperty(disk, "live", { get: () => [...disk.state] });
+  disk.hasLiveIndex = false;
 }
 
 export async function completeLiveIndex(store: TransactionalStore): Promise<void> {

@@ -148,17 +148,21 @@ describe("postgres store: the index of live keys", () => {
       query(`CREATE INDEX CONCURRENTLY data_live ON ${schema}.data ((1 / (length(name) - 2)))`),
     );
     assert.deepEqual(await first.recordIds("value", live), ["a", "b"]);
+    assert.equal(await first.liveKeys(live), null);
     await query(`DROP FUNCTION ${schema}.live_names_1`);
     const builder = await open();
     const other = await open();
     assert.deepEqual(await builder.recordIds("value", live), ["a", "b"]);
+    assert.equal(await builder.liveKeys(live), null);
     await until("the index is built", async () => {
       await other.transact(increment("c"));
       return !(await builder.buildLiveIndex(8, 1));
     });
     await completeLiveIndex(other);
-    for (const store of [first, builder, other])
+    for (const store of [first, builder, other]) {
       assert.deepEqual(await store.recordIds("value", live), ["b", "c"]);
+      assert.deepEqual(await store.liveKeys(live), ["b", "c"]);
+    }
   });
 
   test("a scan fetches no tombstone, even if deletes have bloated the index", async (t) => {

@@ -197,7 +197,9 @@ for (const format of [1, 4, 9])
       storage.open,
     );
     assert.deepEqual(
-      ((await run(listNames, "[", "+", "1000")) as string[][]).flat().sort(),
+      JSON.parse(await run(listNames, "[", "+", "1000"))
+        .flat()
+        .sort(),
       storage.state,
     );
     assert.deepEqual(await changesOf(client), storage.changes);

@@ -119,3 +119,11 @@ test("the counts and a purge find the same tombstones before, during and after t
     assert.equal(await store.buildLiveIndex(9, 400), step < 2);
   }
 });
+
+test("the index alone names the live keys only once the migration has ended", async (t) => {
+  const { store } = await start(t);
+  const liveKeys = () => store.liveKeys({ after: null, limit: 1_000 });
+  do assert.equal(await liveKeys(), null);
+  while (await store.buildLiveIndex(9, 400));
+  assert.deepEqual(await liveKeys(), LIVE);
+});
