@@ -31,6 +31,9 @@ func (c *Client) attempt(
 	if r.idempotencyKey != "" {
 		header.Set("Idempotency-Key", r.idempotencyKey)
 	}
+	if traceparent := c.traceparent(ctx); traceparent != "" {
+		header.Set("Traceparent", traceparent)
+	}
 	r.lastSent = time.Now()
 	if r.firstSent.IsZero() {
 		r.firstSent = r.lastSent

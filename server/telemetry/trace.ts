@@ -16,11 +16,13 @@ const TRACES_HEADER = "epoxy-traces";
 /**
  * The request's traceparent; null when it is missing or malformed. As W3C demands, one of a later
  * version is passed on in the version known here, with its ids and the one flag that is known:
- * whether the trace is recorded.
+ * whether the trace is recorded. Of several headers the first counts, since an instrumented HTTP
+ * library may add one to that of the client.
  */
 export function traceOf({ traceparent }: IncomingHttpHeaders): string | null {
   if (typeof traceparent !== "string") return null;
   if (TRACEPARENT.test(traceparent)) return traceparent;
+  if (traceparent.includes(",")) return traceOf({ traceparent: traceparent.split(",", 1)[0] });
   const [, ids, flags] = LATER.exec(traceparent) ?? [];
   return ids === undefined ? null : `00-${ids}-0${Number.parseInt(flags ?? "", 16) & 1}`;
 }

@@ -7,16 +7,17 @@ import { test } from "node:test";
 import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { buildApp } from "../../server/app.ts";
-import { fakeDeps } from "../server/fake-replica.ts";
+import { fakeDeps, fakeReplica } from "../server/fake-replica.ts";
 import { noBrowser, openPage, startBrowser } from "../support/browser.ts";
 import { bundle, installPacked } from "../support/client-package.ts";
 import { freePort } from "../support/ports.ts";
 import { noNginx, startNginx } from "../support/proxies.ts";
 
+const TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 const program = `
 import { createClient } from "epoxy-client";
 export async function main(url, token) {
-  const client = createClient({ endpoints: [url], timeoutMs: 2_000, token });
+  const client = createClient({ endpoints: [url], timeoutMs: 2_000, token, traceparent: () => "${TRACE}" });
   return client.put("from a page", "hello", { ifVersion: null }).then(() => "written", ({ name }) => name);
 }
 export async function headers(url) {
@@ -55,12 +56,14 @@ test("a page writes through the proxy that it came from, and at another address 
 
   const token = "a-token-that-the-page-has";
   for (const tokens of [[], [{ scope: "write" as const, token: new Secret(token) }]]) {
+    const replica = fakeReplica();
     const allowing = buildApp(
-      fakeDeps({ tokens, allowedOrigins: live([`http://127.0.0.1:${port}`]) }),
+      fakeDeps({ replica, tokens, allowedOrigins: live([`http://127.0.0.1:${port}`]) }),
     );
     t.after(() => allowing.close());
     const there = await allowing.listen({ host: "127.0.0.1", port: 0 });
     assert.equal(await run(`main("${there}", "${token}")`), "written");
+    assert.equal(replica.proposed[0].trace, TRACE);
     if (tokens.length === 0)
       assert.equal(await run(`headers("${there}")`), "etag,epoxy-joins,epoxy-cluster,date");
   }

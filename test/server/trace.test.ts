@@ -21,6 +21,10 @@ describe("headers", () => {
     }
   });
 
+  test("the first of two traceparent headers counts", () => {
+    assert.equal(traceOf({ traceparent: `${trace(1)}, ${trace(2)}` }), trace(1));
+  });
+
   test("a traceparent of a later version is propagated as version 00", () => {
     const later = (rest: string) => traceOf({ traceparent: `cc${trace(1).slice(2, -2)}${rest}` });
     assert.deepEqual(

@@ -20,6 +20,7 @@ export type Settings = {
   readonly endpoints: readonly string[];
   readonly timeoutMs?: number;
   readonly readFromLearners?: boolean;
+  readonly traceparent?: string;
   readonly tokenFile?: string;
   readonly caFile?: string;
   readonly certFile?: string;

@@ -232,6 +232,7 @@ func main() {
 	var settings struct {
 		epoxy.Config
 		TokenFile, CAFile, CertFile, KeyFile string
+		Traceparent                          string
 		TimeoutMs                            time.Duration
 	}
 	check(json.Unmarshal([]byte(os.Args[1]), &settings))
@@ -252,6 +253,7 @@ func main() {
 		}
 	}
 	client = must(epoxy.New(settings.Config))
+	client.SetTraceparentFunc(func(context.Context) string { return settings.Traceparent })
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var r request
 		check(json.Unmarshal(lines.Bytes(), &r))

@@ -21,6 +21,7 @@ client = Client(
     token=Path(settings["tokenFile"]).read_text if "tokenFile" in settings else None,
     ssl_context=tls,
     read_from_learners=settings.get("readFromLearners", False),
+    traceparent=lambda: settings.get("traceparent"),
 )
 handles, releases, output = {}, {}, threading.Lock()
 

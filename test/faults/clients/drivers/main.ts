@@ -11,10 +11,13 @@ import {
 } from "../../../../epoxy-client/src/client.ts";
 import type { Request, Settings } from "../driver.ts";
 
-const { tokenFile, caFile, certFile, keyFile, ...options }: Settings = JSON.parse(process.argv[2]);
+const { tokenFile, caFile, certFile, keyFile, traceparent, ...options }: Settings = JSON.parse(
+  process.argv[2],
+);
 const read = (file?: string) => (file === undefined ? undefined : () => readFileSync(file, "utf8"));
 const client = createClient({
   ...options,
+  traceparent: () => traceparent,
   token: read(tokenFile),
   ca: read(caFile),
   cert: read(certFile),
