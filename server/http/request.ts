@@ -3,6 +3,7 @@
  * multiplexed requests.
  */
 import type { IncomingHttpHeaders } from "node:http";
+import type { Timeline } from "../../proposals/timeline.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { TokenPermissions } from "../access/tokens.ts";
 import type { AuditEntry } from "./audit.ts";
@@ -17,6 +18,8 @@ export type RouteRequest = {
   /** Shared by the requests that were multiplexed together. */
   readonly budget?: ReadBudget;
   readonly audit?: AuditEntry | undefined;
+  /** The handler passes it to the replica, which records in it what the request waits for. */
+  readonly timeline: Timeline;
   /** Set by the handler, for the log. */
   instance: InstanceId | null;
 };

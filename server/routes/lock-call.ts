@@ -2,6 +2,7 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { ProposeResult } from "../../proposals/api.ts";
 import { createStop } from "../../proposals/stop.ts";
+import { createTimeline, during, enter } from "../../proposals/timeline.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Command, LeaseId } from "../../protocol/types.ts";
 import type { Admission } from "../http/admission.ts";
@@ -29,7 +30,7 @@ const JWT_CHECK_MS = 250;
 export function createCall(deps: LockDeps, queue: Queue, reply: FastifyReply) {
   const { clock, replica } = deps;
   const { request } = reply;
-  const { audit, permissions, headers } = request;
+  const { audit, permissions, headers, timeline } = request;
   const [timeoutMs, beganMs] = [timeoutOf(headers), clock.monotonicMs()];
   const untilMs = (ms: number) => beganMs + ms - clock.monotonicMs();
   const { state, write } = createWriter(deps, queue, request, () => untilMs(timeoutMs));
@@ -41,32 +42,47 @@ export function createCall(deps: LockDeps, queue: Queue, reply: FastifyReply) {
       ? 0
       : untilMs(Math.min(waitMs, WAIT_SHARE * timeoutMs));
   let leave: (() => void) | undefined;
+  /** `catchUp` may run beside the grant, so its time counts only while the request awaits it. */
+  const catchingUp = createTimeline();
 
   return {
     state,
     timeoutMs,
     leftMs,
     end: () => leave?.(),
+    awaitStore: <T>(reading: Promise<T>) => during(clock, timeline, "store", reading),
+    awaitCatchUp: (begun: Promise<void>) => during(clock, timeline, catchingUp, begun),
     /** Lets this datacenter catch up. A held lock does not wait for the writes to other keys. */
     async catchUp(): Promise<void> {
-      const all = replica.awaitAllWrites(timeoutMs / 2);
+      const barrier = createTimeline();
+      const all = replica.awaitAllWrites(timeoutMs / 2, barrier);
       // It is awaited below if it is needed.
       all.catch(() => undefined);
-      const { value } = await replica.read(queue.view().name, "linearizable", timeoutMs / 2);
+      const { name } = queue.view();
+      const { value } = await replica.read(
+        name,
+        "linearizable",
+        timeoutMs / 2,
+        undefined,
+        catchingUp,
+      );
+      enter(clock, catchingUp, barrier);
       if (value === null || limitIn(value) !== null) await all;
     },
     wait(lease: LeaseId, waitMs: number): Promise<void> {
       // A refused head would delay everybody, so each entry may have one request beyond the limit.
       leave ??= deps.admit(permissions, stop, !!queue.entryOf(lease) && !queue.isWaiting(lease));
       const ms = Math.min(leftMs(waitMs), permissions.jwt ? JWT_CHECK_MS : timeoutMs);
-      return queue.wait(lease, ms, stop.signal);
+      return during(clock, timeline, "lock", queue.wait(lease, ms, stop.signal));
     },
     async propose(lease: LeaseId, step: Step): Promise<void> {
       // A waiter pays to enter the queue. Refusing a later step would stall those behind it.
       const isFree = () =>
         queue.refresh().then(() => (queue.entryOf(lease) ?? queue.slotOf(lease)) !== undefined);
       const input = { commands: step.commands, idempotencyKey: null, trace: traceOf(headers) };
-      await write(step, { ...input, isFree }, (ms) => replica.propose({ ...input, timeoutMs: ms }));
+      await write(step, { ...input, isFree }, (ms) =>
+        replica.propose({ ...input, timeoutMs: ms, timeline }),
+      );
     },
     /** The first step shares the grant's entry. A retry gets its lease, and repeats no step. */
     async grant(ttlMs: number, stepOf: (lease: LeaseId) => Step | null): Promise<LeaseId> {
@@ -78,7 +94,7 @@ export function createCall(deps: LockDeps, queue: Queue, reply: FastifyReply) {
       const granted = await write(step, { commands, identity, idempotencyKey }, async (ms) => {
         const along = { lease: drawn, commands: step.commands };
         const input = { ttlMs, along, idempotencyKey, timeoutMs: ms, trace: traceOf(headers) };
-        const { lease, instance, results } = await replica.grantLease(input);
+        const { lease, instance, results } = await replica.grantLease({ ...input, timeline });
         audit?.note({ target: lease });
         if (lease === drawn) return { lease, instance, outcome: { kind: "results", results } };
         audit?.note({ first: await firstInstance(deps, idempotencyKey ?? "", instance) });
@@ -134,12 +150,14 @@ function createWriter(deps: LockDeps, queue: Queue, request: FastifyRequest, lef
         if (wins.slot === undefined) return sent;
       }
       // A tombstone that the view still has may have been purged.
+      enter(deps.clock, request.timeline, "store");
       await queue.refresh(results.some((r) => r.kind === "checkFailed" && r.version === 0));
       return sent;
     } catch (error) {
       if (audit && state.hasProposed && isRefusal(error)) noteKeys([]);
       throw error;
     } finally {
+      enter(deps.clock, request.timeline, null);
       if (taking) queue.reserved.delete(taking);
     }
   }

@@ -1,6 +1,7 @@
 /** Parses the requests in the body of `POST /v1/joined`. */
 
 import { type IncomingHttpHeaders, maxHeaderSize } from "node:http";
+import { createTimeline } from "../../proposals/timeline.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { ONE_KEY_ROUTE } from "../http/conditions.ts";
@@ -61,7 +62,14 @@ export function parseRequest<Handler extends { readonly method: string; readonly
   }
   return {
     handler,
-    routeRequest: { originalUrl, headers, body, permissions: carrier.permissions, instance: null },
+    routeRequest: {
+      originalUrl,
+      headers,
+      body,
+      permissions: carrier.permissions,
+      timeline: createTimeline(),
+      instance: null,
+    },
   };
 }
 

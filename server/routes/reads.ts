@@ -2,6 +2,7 @@
 
 import type { FastifyInstance } from "fastify";
 import type { ReadMode, Throttle } from "../../proposals/api.ts";
+import { createTimeline, enter, type Timeline } from "../../proposals/timeline.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import { checkPermission } from "../access/tokens.ts";
@@ -23,7 +24,12 @@ type Reads = {
   readonly mode: ReadMode;
   readonly maxAgeMs: number | null;
 };
-type ReadKey = (key: Key, timeoutMs: number, throttle: Throttle) => Promise<KeyState | null>;
+type ReadKey = (
+  key: Key,
+  timeoutMs: number,
+  throttle: Throttle,
+  timeline: Timeline,
+) => Promise<KeyState | null>;
 type Entry = KeyState & { readonly key: Key };
 
 export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
@@ -69,9 +75,18 @@ export async function readKeys(
   const commands = keys.length;
   budget?.spendKeys(keys.length);
   const readEach = (leftMs: number, read: ReadKey) =>
-    readAll(deps, budget ?? createReadBudget(deps.limits.resultsBytesMax), keys, leftMs, read);
+    readAll(
+      deps,
+      budget ?? createReadBudget(deps.limits.resultsBytesMax),
+      keys,
+      leftMs,
+      read,
+      request.timeline,
+    );
   const inMode = (leftMs: number) =>
-    readEach(leftMs, (key, ms, throttle) => replica.read(key, mode, ms, throttle));
+    readEach(leftMs, (key, ms, throttle, timeline) =>
+      replica.read(key, mode, ms, throttle, timeline),
+    );
   if (maxAgeMs === null)
     return responseOf(
       await admission.run(() => inMode(timeoutMs), { cost: costOf(mode), commands }),
@@ -80,8 +95,8 @@ export async function readKeys(
     timeoutMs,
     commands,
     async local(leftMs) {
-      const entries = await readEach(leftMs, (key, ms, throttle) =>
-        replica.readIfFresh(key, maxAgeMs, ms, throttle),
+      const entries = await readEach(leftMs, (key, ms, throttle, timeline) =>
+        replica.readIfFresh(key, maxAgeMs, ms, throttle, timeline),
       );
       return entries.length === keys.length ? entries : null;
     },
@@ -127,6 +142,7 @@ async function readAll(
   keys: readonly Key[],
   timeoutMs: number,
   read: ReadKey,
+  timeline: Timeline,
 ): Promise<readonly Entry[]> {
   const startMs = clock.monotonicMs();
   const entries: Entry[] = [];
@@ -134,8 +150,14 @@ async function readAll(
   for (let at = 0; at < keys.length; at += fixedLimits.readKeysMax) {
     const leftMs = Math.max(1, timeoutMs - (clock.monotonicMs() - startMs));
     const page = keys.slice(at, at + fixedLimits.readKeysMax);
+    // Concurrent reads may be in different phases, so each of them has a timeline.
+    const timelines = page.length === 1 ? null : page.map(createTimeline);
+    if (timelines !== null) enter(clock, timeline, timelines);
     for (const [key, state] of await Promise.all(
-      page.map(async (key) => [key, await read(key, leftMs, budget.throttle)] as const),
+      page.map(
+        async (key, i) =>
+          [key, await read(key, leftMs, budget.throttle, timelines?.[i] ?? timeline)] as const,
+      ),
     )) {
       if (state === null) return entries;
       bytes += key.length + (state.value?.length ?? 0);

@@ -7,6 +7,7 @@ import { describe, test } from "node:test";
 import { createDrainStep } from "../../proposals/membership/drain.ts";
 import type { Peers, Store } from "../../proposals/ports.ts";
 import type { Recovery } from "../../proposals/recovery/sweep.ts";
+import { createTimeline } from "../../proposals/timeline.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { blankInstance } from "../../protocol/instance.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
@@ -58,7 +59,7 @@ describe("65a, 65b: in an epoch that is over", () => {
 
   test("an instance with clients here is recovered at once, though its owner's round was abandoned", () => {
     const { ctx, recovery, at } = drainingReplica();
-    ctx.inFlight.add(own, new Set(), []);
+    ctx.inFlight.add(own, new Set(), [], createTimeline());
     assert.equal(recoveredAt(recovery, at, own), 0);
   });
 

@@ -108,12 +108,23 @@ export function createServers(world: World, cluster: () => Cluster, access?: Acc
   };
 }
 
-/** A log in which every error is a violation. */
+/** A log in which every error is a violation, and so is an impossible slow request. */
 export function createLog(world: World, name: string): FastifyBaseLogger {
   const error = (fields: object, message: string) =>
     violate(world, "crash", `${name} logged an error: ${message} ${JSON.stringify(fields)}`);
-  const log = Object.assign(Object.create(fakeDeps().log), { error, child: () => log });
+  const warn = (fields: object, message: string) => {
+    if (message === "a slow request" && !isPlausible(fields))
+      violate(world, "stack", `${name} logged an impossible request: ${JSON.stringify(fields)}`);
+  };
+  const log = Object.assign(Object.create(fakeDeps().log), { error, warn, child: () => log });
   return log;
+}
+
+/** No time counts twice, and a wait for a dependency names it. Each field is rounded by itself. */
+function isPlausible(line): boolean {
+  const { queueMs = 0, storeMs = 0, quorumMs = 0, dependenciesMs = 0, lockMs = 0 } = line;
+  const sumMs = queueMs + storeMs + quorumMs + dependenciesMs + lockMs;
+  return sumMs <= line.ms + 3 && (dependenciesMs === 0 || line.dependency !== undefined);
 }
 
 async function buildRoutes(
