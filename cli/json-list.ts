@@ -16,7 +16,7 @@ export function createJsonList(field: string): JsonList {
   return {
     async add(items) {
       if (items.length > 0) {
-        write(before + items.map((item) => inJson(item)).join(","));
+        write(before + inJson(items).slice(1, -1));
         before = ",";
       }
       await drained();

@@ -9,14 +9,16 @@ export function exportLines(
   ttlMsByLease?: ReadonlyMap<string | undefined, number>,
 ): string {
   const lineOf = ({ key, value, lease }: Listed): string =>
-    `${inJson({ key, value, lease, ttlMs: ttlMsByLease?.get(lease) })}\n`;
-  return entries.map(lineOf).join("");
+    `${JSON.stringify({ key, value, lease, ttlMs: ttlMsByLease?.get(lease) })}\n`;
+  return withoutControls(entries.map(lineOf).join(""));
 }
 
-/** JSON without control characters. `JSON.stringify` leaves some, which a terminal obeys too. */
+/** JSON without control characters. */
 export function inJson(value: unknown): string {
-  return JSON.stringify(value).replace(
-    /\p{Cc}/gu,
-    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
+  return withoutControls(JSON.stringify(value));
+}
+
+/** Escapes the control characters that `JSON.stringify` leaves, which a terminal obeys too. */
+function withoutControls(json: string): string {
+  return json.replace(/[\x7f-\x9f]/g, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
 }

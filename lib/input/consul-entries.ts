@@ -62,6 +62,7 @@ const RECORD_BASE64_MAX = 80;
 
 export function isConsulRecord(key: EntryBytes): boolean {
   const start = typeof key === "string" ? key : atob(key.base64.slice(0, RECORD_BASE64_MAX));
+  if (!start.startsWith(CONSUL_PREFIX)) return false;
   return RECORD_NAMES.some(
     ([prefix, rest]) => start.startsWith(prefix) && rest.test(start.slice(prefix.length)),
   );
