@@ -11,7 +11,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { VERSIONS_OF_A_RESTORE } from "../../protocol/members.ts";
 import { TOKEN_BASE_MAX } from "../../protocol/tokens.ts";
 import type { LeaseId } from "../../protocol/types.ts";
-import { keyFromJson, valueFromJson } from "../http/json.ts";
+import { keyFromJson, pooledValueFromJson } from "../http/json.ts";
 import { type End, type EntryLine, type FloorLine, FORMAT, type Head } from "./write.ts";
 
 const HEAD_BYTES_MAX = 4_096;
@@ -165,15 +165,12 @@ function entryOf(
 ): BackupEntry {
   if (!Number.isSafeInteger(version) || version < 0)
     throw corrupt(file, `line ${number} has no version`);
-  const state = { value: valueFromJson(value, `line ${number}`), version };
-  if (lease === undefined) return [keyFromJson(key, `line ${number}`), state, 0];
+  const where = `line ${number}`;
+  const state = { value: value === null ? null : pooledValueFromJson(value, where), version };
+  if (lease === undefined) return [keyFromJson(key, where), state, 0];
   if (!/^[0-9a-f]{32}$/.test(lease.id) || !Number.isSafeInteger(lease.ttlMs))
     throw corrupt(file, `line ${number} has no lease`);
-  return [
-    keyFromJson(key, `line ${number}`),
-    { ...state, lease: lease.id as LeaseId },
-    lease.ttlMs,
-  ];
+  return [keyFromJson(key, where), { ...state, lease: lease.id as LeaseId }, lease.ttlMs];
 }
 
 function parse(file: string, line: string, number: number): object {
