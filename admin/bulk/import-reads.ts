@@ -1,12 +1,19 @@
 /** The reads of a move and of an import, for the commands and the console. */
 
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { type Bytes, lengthOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import {
+  type Bytes,
+  fromWire,
+  lengthOf,
+  toWire,
+  type WireBytes,
+} from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import type { KeyResponse } from "../../epoxy-client/src/core/types.ts";
 
 type Destination = {
-  readonly prefix: Bytes;
+  /** All keys begin with it. The longer it is, the more likely it is empty. */
+  readonly prefix: Bytes | WireBytes | undefined;
   readonly keyCount: number;
   /** Default: linearizable. */
   readonly read?: "linearizable" | "local";
@@ -48,4 +55,14 @@ export function createImportReader(
     areLarge = found.reduce((sum, entry) => sum + lengthOf(entry?.value), 0) > largeChars;
     return found;
   };
+}
+
+/** The longest common prefix of a key and the keys before it. @param prefix undefined at first */
+export function commonPrefix(prefix: WireBytes | undefined, key: WireBytes): WireBytes {
+  if (prefix === undefined) return key;
+  if (typeof prefix === "string" && typeof key === "string" && key.startsWith(prefix))
+    return prefix;
+  const [one, other] = [fromWire(prefix), fromWire(key)];
+  const end = one.findIndex((byte, at) => byte !== other[at]);
+  return end < 0 ? prefix : toWire(one.subarray(0, end));
 }

@@ -120,3 +120,25 @@ test("an import reads keys separately if their values exceed one response", asyn
   const { written, skipped } = JSON.parse(stdout);
   assert.deepEqual([written, skipped.keys], [4, ["leader"]]);
 });
+
+// The last two keys differ within a character.
+const unicodeKeys = [...Array.from({ length: 300 }, (_, i) => `shop/é${i}`), "shop/é", "shop/è"];
+
+test("an import reads no key if the prefix that all of its keys share is empty", async (t) => {
+  const { run, fill, reads } = await importStage(t);
+  await fill({ other: "1", "shop/a": "1" });
+  const { stdout } = await run("import -", { input: linesOf(unicodeKeys) });
+  assert.deepEqual([stdout, reads], ["302 keys written\n", []]);
+});
+
+test("an import skips a leader that is elected after it has found the prefix empty", async (t) => {
+  const { run, client } = await importStage(t);
+  const { stdout } = await run("import - --json", {
+    input: linesOf(unicodeKeys),
+    aroundList: (list, query) =>
+      list(query).finally(() => client.elect("shop/è", "paris", { ttlMs: DAY_MS })),
+  });
+  const { written, skipped } = JSON.parse(stdout);
+  assert.deepEqual([written, skipped.keys], [301, ["shop/è"]]);
+  assert.equal((await client.get("shop/è")).value, "paris");
+});
