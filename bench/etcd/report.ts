@@ -72,6 +72,9 @@ function introduction({ command, startedAt, machine, versions, pairs, warmUp }: 
 }
 
 function summary(results: Results): string | null {
+  // The part `width` has no row here.
+  if (results.width !== undefined && results.runs.every(({ part }) => part === "width"))
+    return null;
   const builds = buildsOf(results);
   const rows = summaryRows.map(({ title, reference, ratios }) => [
     title,

@@ -83,7 +83,8 @@ async function measureCommand(
   const peaks = await peaksDuring({ servers }, async () => {
     const beforeMs = clusterCpuMs(subject);
     const use = await subject.runCommand({ argv, output: outputOf(subject), ...options });
-    figures = { ...use, allCpuMs: use.cpuMs + clusterCpuMs(subject) - beforeMs };
+    const membersCpuMs = clusterCpuMs(subject) - beforeMs;
+    figures = { ...use, membersCpuMs, allCpuMs: use.cpuMs + membersCpuMs };
   });
   return { ...figures, serverMiB: peaks.get("servers") ?? Number.NaN };
 }
@@ -169,6 +170,7 @@ function rowsOf({ id, run }: BulkCall): WidthRow[] {
       title: id,
       figures: {
         allCpuMs: ["CPU time of all processes in ms", 0],
+        membersCpuMs: ["CPU time of all members in ms", 0],
         cpuMs: ["CPU time of the command in ms", 0],
         elapsedMs: ["elapsed time in ms", 0],
         peakMiB: ["peak memory of the command in MiB", 0],
@@ -251,14 +253,17 @@ const lock: WidthRow = {
 const watched: WidthRow = {
   id: "watched",
   title: "writes, 64 clients and a watcher at each server",
-  figures: { rate: ["requests a second", 0], cpuMs: ["CPU time of all members in ms", 3] },
+  figures: { rate: ["requests a second", 0], membersCpuMs: ["CPU time of all members in ms", 3] },
   async measure(subject) {
     const beforeMs = clusterCpuMs(subject);
     const { requests, seconds } = await subject.runLoad(
       { ...onMachine.writes64, operation: "watched-write" },
       { count: Math.ceil(perSecond.watchedWrites * subject.seconds) },
     );
-    return { rate: requests / seconds, cpuMs: (clusterCpuMs(subject) - beforeMs) / requests };
+    return {
+      rate: requests / seconds,
+      membersCpuMs: (clusterCpuMs(subject) - beforeMs) / requests,
+    };
   },
 };
 

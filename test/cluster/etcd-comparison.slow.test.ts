@@ -137,9 +137,9 @@ test("the part width measures each figure of each row, for both stores", { skip 
         id === "python" && candidate === "etcd" ? [] : Object.keys(figures).sort(),
       ]),
     );
-    // An event may be early, and so few writes may use less than one tick of CPU time.
+    // An event may be early, and so few keys may use less than one tick of CPU time.
     for (const { row, figures } of runs)
       for (const [name, figure] of Object.entries(figures))
-        assert.ok(figure > 0 || /^(event|watched cpuMs)/.test(`${row} ${name}`), `${row} ${name}`);
+        assert.ok(figure > 0 || row === "event" || name === "membersCpuMs", `${row} ${name}`);
   }
 });
