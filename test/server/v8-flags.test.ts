@@ -13,7 +13,7 @@ const OLD_MIB = 4096;
 const largeHeap = `--max-old-space-size=${OLD_MIB}`;
 
 function node(flags, NODE_OPTIONS, script) {
-  const input = `import { getHeapStatistics } from "node:v8"; import { limitHeapGrowth, v8FlagsOf } from "${module}"; ${script}`;
+  const input = `import { getHeapStatistics } from "node:v8"; import { limitHeapGrowth, optimizeSooner, v8FlagsOf } from "${module}"; ${script}`;
   const { stdout, stderr, status } = spawnSync(
     process.execPath,
     [...flags, "--input-type=module"],
@@ -49,6 +49,17 @@ function growth(flags, options, script = "") {
   return limit / size;
 }
 
+/** The calls after which Maglev has compiled a new function. */
+function callsUntilMaglev(flags, script) {
+  const count = `
+    const sum = (record) => record.a + record.b;
+    let calls = 0;
+    for (; calls < 10_000 && !%ActiveTierIsMaglev(sum); calls++) sum({ a: calls, b: 1 });
+    console.log(String(calls));`;
+  const exact = ["--allow-natives-syntax", "--no-concurrent-recompilation", "--no-use-osr"];
+  return Number(node([...flags, ...exact], "", `${script}; ${count}`));
+}
+
 test("a supervised server and worker have small young generations, as have those of the separate systemd units", () => {
   for (const role of ["server", "worker"]) {
     assert.ok(semiSpaceMiB(flagsOf(role, [], largeHeap), largeHeap) <= 16, role);
@@ -79,6 +90,24 @@ test("the user's own flags win, on the command line and in NODE_OPTIONS", () => 
   );
   const sizes = ["--max-heap-size=1100", "--max-old-space-size=1000"];
   assert.deepEqual(flagsOf("worker", sizes, ""), sizes);
+});
+
+const withoutMaglev =
+  Number.parseInt(process.versions.node, 10) < 24 && "Maglev is off before Node 24";
+
+test("a server compiles a function after at most half as many calls", {
+  skip: withoutMaglev,
+}, () => {
+  const [byDefault, sooner] = ["", "optimizeSooner()"].map((each) => callsUntilMaglev([], each));
+  assert.ok(sooner <= byDefault / 2, `after ${sooner} calls, and by default after ${byDefault}`);
+});
+
+test("the user's own threshold of Maglev wins", { skip: withoutMaglev }, () => {
+  assert.ok(callsUntilMaglev(["--invocation-count-for-maglev=2000"], "optimizeSooner()") > 1_000);
+});
+
+test("no Node gets a flag that it lacks, of which V8 would complain", () => {
+  assert.equal(node([], largeHeap, "limitHeapGrowth(); optimizeSooner()"), "");
 });
 
 test("a small heap keeps the defaults of V8", () => {
