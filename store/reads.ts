@@ -3,7 +3,7 @@
  * has them now.
  */
 
-import { LostRecord, type ScanStore } from "../proposals/ports.ts";
+import { LostRecord, type ReadOptions, type ScanStore } from "../proposals/ports.ts";
 import type { RecordKind, Records } from "../protocol/types.ts";
 import type { Backend, BackendReads } from "./backend.ts";
 import type { Cache } from "./cache.ts";
@@ -44,7 +44,7 @@ export function createStoreReads(
   }
 
   return {
-    async read<K extends RecordKind>(kind: K, ids: readonly string[]) {
+    async read<K extends RecordKind>(kind: K, ids: readonly string[], options?: ReadOptions) {
       const names = ids.map((id) => recordName(kind, id));
       const found = await backend.read(names);
       if ((kind === "value" || kind === "lease") && found.includes(null)) {
@@ -52,10 +52,10 @@ export function createStoreReads(
         if ((await detector.findLost(kind, absent)).length > 0) throw new LostRecord(database);
       }
       return found.map((bytes, i) => {
-        return bytes === null
-          ? null
-          : (decodeShared({ kind, id: ids[i] as string, name: names[i] as string }, bytes)
-              .record as Records[K]);
+        if (bytes === null) return null;
+        const at = { kind, id: ids[i] as string, name: names[i] as string };
+        const isView = options?.isTransient === true && bytes.length < SHARED_BYTES_MIN;
+        return (isView ? codec.view(at, bytes) : decodeShared(at, bytes).record) as Records[K];
       });
     },
     async readShort<K extends RecordKind>(kind: K, ids: readonly string[]) {

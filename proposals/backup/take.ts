@@ -49,7 +49,7 @@ export async function* takeBackup(
   for (let after: Key | null = null, isLast = false; !isLast; ) {
     const taken = await take({ after, count: keysPageSize, ahead: Infinity });
     const keys = taken.keys.filter((key) => key !== "");
-    const states = await store.read("value", keys);
+    const states = await store.read("value", keys, { isTransient: true });
     const page = await entriesOf(
       store,
       keys.map((key, i) => [key, states[i] ?? null]),

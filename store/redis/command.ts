@@ -30,6 +30,13 @@ export function encodeCommand(start: CommandStart, args: readonly Argument[]): B
   return bytes;
 }
 
+/** An MGET of keys that are binary strings, which needs no Buffer for each of them. */
+export function mgetCommand(prefix: string, names: readonly string[]): WrittenCommand {
+  let text = `*${1 + names.length}\r\n$4\r\nMGET\r\n`;
+  for (const name of names) text += `$${prefix.length + name.length}\r\n${prefix}${name}\r\n`;
+  return new WrittenCommand("mget", Buffer.from(text, "latin1"));
+}
+
 function lengthOf(arg: Argument): number {
   return typeof arg === "object" ? arg.length : Buffer.byteLength(`${arg}`);
 }

@@ -364,6 +364,23 @@ export function scanTests(check: CheckFn): void {
     );
   });
 
+  check("a transient read returns the same records, and refuses a corrupt one", async (harness) => {
+    const store = await harness.open();
+    const values = {
+      empty: "",
+      "short\xff": "1",
+      small: "s".repeat(100),
+      large: "l".repeat(5_000),
+    };
+    const writes = Object.entries(values).map(([key, value]) => put(key, value, 1));
+    await store.transact(putAll(...writes, put("deleted", null, 2), leased("leased", a)));
+    const keys = [...Object.keys(values), "deleted", "leased", "absent"];
+    const read = () => store.read("value", keys, { isTransient: true });
+    assert.deepEqual(await read(), await store.read("value", keys));
+    await harness.damage("v:small");
+    await assert.rejects(read(), { name: "CorruptRecord" });
+  });
+
   check("a scan returns keys with any bytes unchanged", async ({ open }) => {
     const store = await open();
     const keys = Array.from({ length: 256 }, (_, byte) => `${String.fromCharCode(byte)}\\u00e9"`);
