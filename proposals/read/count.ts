@@ -2,19 +2,20 @@
 
 import type { Key } from "../../protocol/types.ts";
 import type { ListInput, ListPage } from "../api.ts";
+import type { Context } from "../core/context.ts";
 import { namesTogether, READ_TOGETHER } from "../core/page-size.ts";
-import type { Store } from "../ports.ts";
 import { folderOf, lastOf } from "./folders.ts";
 
-/** As many as a full page of a list takes, so that a count needs no longer timeout. */
+/** About as many as a full page of a list takes, so that a count needs no longer timeout. */
 const READS_MAX = 16;
 
 /** A page with a `count`. Null if the index of live keys is incomplete, and so has tombstones. */
 export async function countPage(
-  store: Pick<Store, "recordIds" | "liveKeys">,
+  { store, limits }: Pick<Context, "store" | "limits">,
   { prefix, after, limit, delimiter, tombstones }: Omit<ListInput, "read">,
 ): Promise<ListPage | null> {
   let count = 0;
+  let bytes = 0;
   let next = after;
   let together = READ_TOGETHER.most;
   for (let reads = 0; reads < READS_MAX; reads++) {
@@ -25,7 +26,9 @@ export async function countPage(
     for (const key of keys as Key[]) {
       // Skips the members key, which is empty, and the rest of a folder that was counted.
       if (key <= (next ?? "")) continue;
-      if (count === limit) return { entries: [], folders: [], count, next };
+      bytes += key.length;
+      if (count === limit || (count > 0 && bytes > limits.pageBytesMax))
+        return { entries: [], folders: [], count, next };
       count++;
       const folder = folderOf(key, prefix, delimiter);
       hasFolder ||= folder !== null;
