@@ -223,6 +223,7 @@ def test_asyncio(url, key):
         ({"endpoints": ["http://127.0.0.1:99999"]}, "URL like"),
         ({"endpoints": ["http://127.0.0.1:1,http://127.0.0.1:2"]}, "URL like"),
         ({"endpoints": [7110]}, "URL like"),
+        ({"endpoints": ["http://127.0.0.1:1/\r\nsecret:1"]}, "URL like"),
         ({"endpoints": ["http://me:secret@127.0.0.1:1"]}, "URL like"),
         ({"endpoints": ["http://127.0.0.1:1?token=secret"]}, "URL like"),
         ({"timeout": 0}, "above 0"),

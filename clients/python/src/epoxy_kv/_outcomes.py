@@ -3,9 +3,8 @@
 import json
 from dataclasses import dataclass
 
-import httpx2
-
 from ._errors import EpoxyError, NothingHappened, OutcomeUnknown
+from ._http import Response
 from ._wire import Json
 
 # A proxy can send these statuses after it has forwarded a request, so only Epoxy's code tells.
@@ -38,7 +37,7 @@ class Failure(Exception):
         return kind(self.code, self.message, self.reason, transient)
 
 
-def json_of(response: httpx2.Response) -> Json:
+def json_of(response: Response) -> Json:
     try:
         body = json.loads(response.content)
     except ValueError:
@@ -46,9 +45,9 @@ def json_of(response: httpx2.Response) -> Json:
     return body if isinstance(body, dict) else {}
 
 
-def failure_of(url: str, response: httpx2.Response) -> Failure:
+def failure_of(url: str, response: Response) -> Failure:
     """Classifies a complete response that lacks the expected result."""
-    status, error = response.status_code, json_of(response).get("error")
+    status, error = response.status, json_of(response).get("error")
     if not isinstance(error, dict) or not isinstance(error.get("code"), str):
         code = "foreignAnswer" if status < 300 else f"http{status}"
         error = {"code": code, "message": "the body is not a response of Epoxy"}

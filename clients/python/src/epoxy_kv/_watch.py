@@ -11,9 +11,8 @@ from dataclasses import dataclass
 from typing import NoReturn, Self
 from urllib.parse import quote, urlencode
 
-import httpx2
-
 from ._errors import EpoxyError
+from ._http import Response
 from ._outcomes import Failure
 from ._results import Event
 from ._tasks import now
@@ -37,25 +36,23 @@ class Progress:
     as_of: float | None = None
 
 
-async def messages(response: httpx2.Response) -> AsyncGenerator[dict[str, str], None]:
+async def messages(response: Response) -> AsyncGenerator[dict[str, str], None]:
     """Yields the fields of each server-sent event, and no fields for a part of a long line."""
     fields: dict[str, str] = {}
     parts: list[bytes] = []
-    # httpx2 would also split a line at U+2028, which a value may contain.
-    async with aclosing(response.aiter_bytes()) as chunks:
-        async for chunk in chunks:
-            *ends, rest = chunk.split(b"\n")
-            for end in ends:
-                line, parts = b"".join([*parts, end]).decode(), []
-                if line:
-                    name, _, value = line.partition(":")
-                    fields[name] = value.removeprefix(" ")
-                elif fields:
-                    yield fields
-                    fields = {}
-            parts.append(rest)
-            if not ends:
-                yield {}
+    while chunk := await response.connection.receive():
+        *ends, rest = chunk.split(b"\n")
+        for end in ends:
+            line, parts = b"".join([*parts, end]).decode(), []
+            if line:
+                name, _, value = line.partition(":")
+                fields[name] = value.removeprefix(" ")
+            elif fields:
+                yield fields
+                fields = {}
+        parts.append(rest)
+        if not ends:
+            yield {}
 
 
 def event_of(fields: dict[str, str], position: str, requested: float) -> Event | Progress | None:
