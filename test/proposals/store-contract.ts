@@ -10,6 +10,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import type { Key } from "../../protocol/types.ts";
 import type { TransactionalStore } from "../../store/transaction.ts";
 import { derivedTests, scanTests } from "./store-contract-derived.ts";
+import { followerTests } from "./store-contract-follower.ts";
 import { type CheckFn, type Harness, increment, put, putAll, text } from "./store-harness.ts";
 
 export function storeContract(name: string, start: () => Promise<Harness>): void {
@@ -27,6 +28,7 @@ export function storeContract(name: string, start: () => Promise<Harness>): void
   describe(`${name}: several processes`, () => processTests(check));
   describe(`${name}: derived data`, () => derivedTests(check));
   describe(`${name}: range scans`, () => scanTests(check));
+  describe(`${name}: following the stream`, () => followerTests(check));
 }
 
 function transactionTests(check: CheckFn): void {
