@@ -93,6 +93,13 @@ describe("closed loops", () => {
       assert.ok(got.perSecond >= 5.5, got.text);
     }));
 
+  test("an ordered lock in one region has 45 turns a second, even on saturated servers", (t) =>
+    onLockStage({ voters: ["CA", "CA", "CA"], busyShare: 1 }, async (stage) => {
+      const given = { holdMs: 10, warmMs: 1_000, forMs: 1_000 };
+      const got = await compete(t, stage, stage.spread(9), withOptions({ ordered: true }), given);
+      assert.ok(got.perSecond >= 45, got.text);
+    }));
+
   test("a turn takes three entries with 300 waiters too", (t) =>
     onLockStage({}, async (stage) => {
       const clients = stage.spread(30);

@@ -1,4 +1,4 @@
-/** A watch does not wait for the server's next poll, and a busy stream costs no more polls. */
+/** A watch does not wait for the server's next poll, unless the server is short of CPU time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { running } from "../../sim/datacenter.ts";
@@ -31,8 +31,24 @@ test("an event follows its write's response within 0.1 R, also beside writes to 
     await others;
   }));
 
-test("a hundred watched writes a second cause one poll for each interval, after a burst", () =>
+test("at a hundred watched writes a second, each event comes within 1 ms of its response", () =>
   inScene({}, async (scene) => {
+    const { client, events } = await watching(scene, "");
+    const { nowMs } = scene.world.schedule;
+    const responses = Array.from({ length: 200 }, async (_, n) => {
+      await scene.sleep(10 * n);
+      await client.put(`watched/${n}`, "v");
+      return nowMs();
+    });
+    for (const [n, response] of responses.entries()) {
+      assert.equal((await events.next()).value.data.key, `watched/${n}`);
+      const delayMs = nowMs() - (await response);
+      assert.ok(delayMs <= 1, `event ${n} came after ${delayMs} ms`);
+    }
+  }));
+
+test("a saturated server polls once in each interval, after a burst", () =>
+  inScene({ busyShare: 1 }, async (scene) => {
     const { events, writeOthers } = await watching(scene, "");
     const { store } = running(scene.cluster.datacenters[0])[0];
     const { changes } = store;
