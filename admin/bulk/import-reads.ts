@@ -10,6 +10,7 @@ import {
 } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import type { KeyResponse } from "../../epoxy-client/src/core/types.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
 
 type Destination = {
   /** All keys begin with it. The longer it is, the more likely it is empty. */
@@ -39,11 +40,19 @@ export function createImportReader(
   let areLarge = false;
   const readEach = (keys: readonly WireBytes[]) =>
     Promise.all(keys.map((key) => client.get(key, { read, signal })));
-  const readTogether = (keys: readonly WireBytes[]) =>
+  const readPart = (keys: readonly WireBytes[]) =>
     client.getMany(keys, { read, signal }).catch((error: unknown) => {
       if (error instanceof NothingHappened && error.status === 413) return readEach(keys);
       throw error;
     });
+  const readTogether = async (keys: readonly WireBytes[]) => {
+    // A request takes a round trip to the voters for each part of this size, so the parts are sent
+    // concurrently.
+    const size = read === "local" ? keys.length : fixedLimits.readKeysMax;
+    const parts: (readonly WireBytes[])[] = [];
+    for (let at = 0; at < keys.length; at += size) parts.push(keys.slice(at, at + size));
+    return (await Promise.all(parts.map(readPart))).flat();
+  };
   return async (keys, isRetry = false) => {
     isEmpty ??= client.list({ prefix, limit: 1, read, timeoutMs: listTimeoutMs, signal }).then(
       ({ entries, cursor }) => entries.length === 0 && cursor === null,

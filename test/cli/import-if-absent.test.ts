@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../lib/input/consul-value.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
+import { importStage } from "./import-stage.ts";
 import { virtualCli } from "./virtual-cli.ts";
 
 async function served(t) {
@@ -147,4 +149,14 @@ test("a large import into an empty prefix reads no key on its own", async (t) =>
     stdout: "300 keys written\n",
     stderr: "",
   });
+});
+
+test("existing keys are read in requests that each take one round trip", async (t) => {
+  const { run, fill, reads } = await importStage(t);
+  const keys = Array.from({ length: 300 }, (_, i) => `k/${i}`);
+  await fill(Object.fromEntries(keys.slice(1).map((key) => [key, key])));
+  const input = keys.map((key) => `${JSON.stringify({ key, value: key })}\n`).join("");
+  const { code, stdout, stderr } = await run("import - --if-absent --strict", { input });
+  assert.deepEqual([code, stdout], [0, "1 key written, 299 were there already\n"], stderr);
+  assert.equal(Math.max(...reads), fixedLimits.readKeysMax);
 });
