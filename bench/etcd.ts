@@ -30,8 +30,8 @@
  *                       --pairs 3 and --warmup-writes 5000
  *   --only tail         only the writes of 16 clients a region, with and without conflicts. Each
  *                       cluster has its rounds in a row, and the default is --pairs 3
- *   --baseline COMMIT   also measure the build of this commit, or the built checkout in this folder,
- *                       in the same rounds
+ *   --baseline COMMIT   also measure the build of this commit, or the built checkout in this
+ *                       folder, in the same rounds
  *   --pairs N           the rounds; default 5
  *   --seconds N         of each run, which follows a ramp of a fifth of that time. A region's fault
  *                       lasts half as long; default 10
