@@ -5,14 +5,10 @@
 
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
-import {
-  type Bytes,
-  type ClientOptions,
-  type Credential,
-  createClient,
-  type FullClient,
-  textOf,
-} from "../epoxy-client/src/client.ts";
+import { assembleClient } from "../epoxy-client/src/assemble.ts";
+import type { Bytes, ClientOptions, Credential, FullClient } from "../epoxy-client/src/client.ts";
+import { textOf } from "../epoxy-client/src/core/bytes.ts";
+import { systemRuntime } from "../epoxy-client/src/core/runtime.ts";
 import { keyBytesMax } from "../epoxy-client/src/locks/lock-keys.ts";
 import { hedgesAnyway } from "../epoxy-client/src/transport/hedging.ts";
 import { waitsForIssuerKeys } from "../epoxy-client/src/transport/transport.ts";
@@ -26,6 +22,7 @@ import {
   tokenOf,
 } from "./client-credentials.ts";
 import { type ExitCode, exit, UsageError } from "./exit.ts";
+import { createHttpAgent } from "./http-agent.ts";
 import { io } from "./io.ts";
 import { millisecondsOf } from "./time-option.ts";
 
@@ -118,6 +115,10 @@ export function withClient<Options = Record<string, unknown>>(
       await Promise.all(clients.map((each) => each.close()));
     }
   };
+}
+
+function createClient(options: ClientOptions<Credential>): FullClient {
+  return assembleClient(options, { agent: createHttpAgent(options), runtime: systemRuntime });
 }
 
 /** @throws UsageError if the key is too long, or `--base64` was given and it is not base64 */

@@ -10,6 +10,7 @@ import { variable } from "../../server/settings/sources.ts";
 import { tlsOf } from "../client-credentials.ts";
 import { endpointOptions, globalOptions } from "../context.ts";
 import { CommandError, exit, messageOf } from "../exit.ts";
+import { moduleFor } from "../http-agent.ts";
 import { io } from "../io.ts";
 import { json, line } from "../output.ts";
 
@@ -97,13 +98,13 @@ function parse(body: string): Body | null {
 
 /** One request without retries, since the prober counts failures itself. */
 async function get(url: string, timeoutMs: number, tls: ConnectionOptions): Promise<Response> {
-  const transport = url.startsWith("https:")
-    ? await import("node:https")
-    : await import("node:http");
   const signal = AbortSignal.timeout(timeoutMs);
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      transport.get(url, { ...tls, signal, agent: false }, resolve).on("error", reject);
+      const { request } = moduleFor(new URL(url));
+      request(url, { ...tls, signal, agent: false }, resolve)
+        .on("error", reject)
+        .end();
     });
     let body = "";
     for await (const chunk of response.setEncoding("utf8")) {

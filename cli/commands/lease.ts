@@ -1,4 +1,4 @@
-import { textOf } from "../../epoxy-client/src/client.ts";
+import { textOf } from "../../epoxy-client/src/core/bytes.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";

@@ -2,16 +2,16 @@
  * The events that give the handler of `epoxy watch` the state after a gap, and with `--initial` at
  * the start, in a form that every handler knows already.
  */
-import {
-  type BatchEvent,
-  type Bytes,
-  type Client,
-  type KeyResponse,
-  NothingHappened,
-  type ProgressEvent,
-  toWire,
-  type WatchEvent,
+import type {
+  BatchEvent,
+  Bytes,
+  Client,
+  KeyResponse,
+  ProgressEvent,
+  WatchEvent,
 } from "../../epoxy-client/src/client.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { type Runtime, systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
 import { isOutage, outageBackoff } from "../../epoxy-client/src/locks/outages.ts";
 import { backoffMs } from "../../lib/retry/backoff.ts";

@@ -86,8 +86,9 @@ export async function runCli(
   options: RunOptions & Pick<Io, "createClient"> & { readonly isTerminal?: boolean } = {},
 ): Promise<Ran> {
   // Loaded here, because the client's tests use only the stub.
-  const [{ run }, { steadyClient }] = await Promise.all([
+  const [{ run }, { createHttpAgent }, { steadyClient }] = await Promise.all([
     import("../../cli/run.ts"),
+    import("../../cli/http-agent.ts"),
     import("../support/clients.ts"),
   ]);
   const out = Object.assign(new PassThrough(), { isTTY: options.isTerminal === true });
@@ -99,7 +100,7 @@ export async function runCli(
     stdout: out,
     stderr: err,
     env: environmentOf(options),
-    createClient: options.createClient ?? steadyClient,
+    createClient: options.createClient ?? ((given) => steadyClient(given, {}, createHttpAgent)),
   };
   await withIo(given, () => run(args));
   out.end();

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { type TestContext, test } from "node:test";
+import { createHttpAgent } from "../../cli/http-agent.ts";
+import { createAgent } from "../../epoxy-client/src/transport/undici-agent.ts";
 import { steadyClient, steadyRuntime } from "../support/clients.ts";
 import { startTcpRelay } from "../support/tcp-relay.ts";
 import { hedgingStage, sleep, timeOf } from "./hedging-stage.ts";
@@ -117,28 +119,31 @@ test("CLIENT 18: a request gets no copy if that could do harm", async (t) => {
   }
 });
 
-test("CLIENT 18: calls succeed although all idle connections are dead", async (t) => {
-  const server = createServer((_request, response) =>
-    response.setHeader("epoxy-cluster", "ours").end('{"results":[{"ok":true,"version":1}]}'),
-  );
-  // A server that closed its idle connections would end the stall.
-  server.keepAliveTimeout = 3_600_000;
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close().closeAllConnections());
-  const relay = await startTcpRelay(server.address().port);
-  t.after(() => relay.stop());
-  // The hedge must come long before the idle connections are closed.
-  const after = (ms, ...rest) => steadyRuntime.after(ms > 2_000 && ms <= 3_000 ? 50 : ms, ...rest);
-  const client = steadyClient(
-    { endpoints: [`http://${relay.address}`], timeoutMs: 9_000 },
-    { after },
-  );
-  t.after(() => client.close());
-  const puts = (length: number) =>
-    Promise.all(Array.from({ length }, () => client.put("k", "v", { timeoutMs: 9_000 })));
-  await puts(8);
-  for (let round = 0; round < 2; round++) {
-    relay.stall();
-    assert.equal((await puts(2)).length, 2);
-  }
-});
+for (const [name, agentOf] of Object.entries({ undici: createAgent, "node:http": createHttpAgent }))
+  test(`CLIENT 18: with ${name}, calls succeed although all idle connections are dead`, async (t) => {
+    const server = createServer((_request, response) =>
+      response.setHeader("epoxy-cluster", "ours").end('{"results":[{"ok":true,"version":1}]}'),
+    );
+    // A server that closed its idle connections would end the stall.
+    server.keepAliveTimeout = 3_600_000;
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.after(() => server.close().closeAllConnections());
+    const relay = await startTcpRelay(server.address().port);
+    t.after(() => relay.stop());
+    // The hedge must come long before the idle connections are closed.
+    const after = (ms, ...rest) =>
+      steadyRuntime.after(ms > 2_000 && ms <= 3_000 ? 50 : ms, ...rest);
+    const client = steadyClient(
+      { endpoints: [`http://${relay.address}`], timeoutMs: 9_000 },
+      { after },
+      agentOf,
+    );
+    t.after(() => client.close());
+    const puts = (length: number) =>
+      Promise.all(Array.from({ length }, () => client.put("k", "v", { timeoutMs: 9_000 })));
+    await puts(8);
+    for (let round = 0; round < 2; round++) {
+      relay.stall();
+      assert.equal((await puts(2)).length, 2);
+    }
+  });

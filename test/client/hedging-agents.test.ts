@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
+import { createHttpAgent } from "../../cli/http-agent.ts";
 import { assembleClient } from "../../epoxy-client/src/assemble.ts";
 import { createAgent as createFetchAgent } from "../../epoxy-client/src/transport/fetch-agent.ts";
 import { createAgent } from "../../epoxy-client/src/transport/undici-agent.ts";
@@ -26,7 +27,11 @@ async function hostOf(t: TestContext, server: Server): Promise<string> {
   return `127.0.0.1:${server.address().port}`;
 }
 
-for (const [name, create] of Object.entries({ undici: createAgent, fetch: createFetchAgent }))
+for (const [name, create] of Object.entries({
+  undici: createAgent,
+  fetch: createFetchAgent,
+  "node:http": createHttpAgent,
+}))
   test(`with ${name}, the connection of the losing attempt is closed`, async (t) => {
     const silent = createServer();
     silent.once("request", (_request, response) =>

@@ -104,6 +104,20 @@ export const clientHedging: readonly Mutant[] = [
     "client/dead-connection: all idle connections",
   ),
   mutant(
+    "the command's hedge to its only endpoint takes an idle connection",
+    "cli/http-agent.ts",
+    "needsNewConnection !== true",
+    "true",
+    "client/dead-connection: all idle connections",
+  ),
+  mutant(
+    "the command counts a request as sent before the TLS handshake has ended",
+    "cli/http-agent.ts",
+    '"secureConnect"',
+    '"connect"',
+    "cli/http-agent: the TLS handshake fails",
+  ),
+  mutant(
     "a client repeats a membership change on a new connection",
     "epoxy-client/src/transport/hedging.ts",
     "isRepeatable && ",

@@ -37,11 +37,15 @@ export const steadyRuntime: Runtime = {
 };
 
 /** As `createClient`, over real sockets and on the steady clock. */
-export function steadyClient(options: ClientOptions, runtime: Partial<Runtime> = {}): Client {
+export function steadyClient(
+  options: ClientOptions,
+  runtime: Partial<Runtime> = {},
+  agentOf = createAgent,
+): Client {
   checkClientOptions(options);
   const { next: random } = createRng(`${seed}/client`);
   return assembleClient(options, {
-    agent: createAgent(options),
+    agent: agentOf(options),
     runtime: { ...steadyRuntime, random, ...runtime },
   });
 }
