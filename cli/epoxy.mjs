@@ -3,12 +3,13 @@
 // build, but starts more slowly.
 import { distIsCurrent } from "../scripts/build.mjs";
 
+const isService = ["start", "server", "worker", "consul-gateway"].includes(process.argv[2] ?? "");
 // For a service SIGHUP means a reload, so it must not end one that is still loading its modules.
-if (["start", "server", "worker", "consul-gateway"].includes(process.argv[2] ?? ""))
-  process.on("SIGHUP", () => undefined);
+if (isService) process.on("SIGHUP", () => undefined);
 
 if (distIsCurrent()) {
-  await import("../dist/cli/main.js");
+  // The bundle starts sooner, but the stack traces in a service's log should name each module.
+  await import(isService ? "../dist/cli/main.js" : "../dist/cli-bundle/main.js");
 } else {
   try {
     const { register } = await import("tsx/esm/api");
