@@ -1,4 +1,4 @@
-/** The command's agent over real sockets. The library's agent runs the same tests, as a reference. */
+/** The agent of the command over real sockets, with that of the library as a reference. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
