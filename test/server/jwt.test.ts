@@ -356,7 +356,8 @@ async function serveWatches(t, tokens) {
   /** Returns after each watcher has polled the store again. */
   const polled = async () => {
     const { mock } = t.mock.method(store, "changes");
-    store.push({ instance: 2 ** 32 + 1, writes: [] });
+    const record = { value: Buffer.from("v"), version: 1 };
+    store.push({ instance: 2 ** 32 + 1, writes: [{ kind: "value", id: "k", record }] });
     await until("the watchers poll", () => mock.callCount() > 2);
     mock.restore();
   };
