@@ -129,6 +129,14 @@ describe("writes", () => {
     assertBlames(lines[0], "storeMs");
   });
 
+  test("have their instance if the outcome is unknown", async (t) => {
+    const { client, lines, stallPeer } = await stage(t);
+    stallPeer(2_500);
+    const error = await client.put("k", "new", { timeoutMs: STALL_MS }).catch((thrown) => thrown);
+    assert.match(error.details.instance, /^1\.\d+$/);
+    assertBlames(lines[0], "quorumMs", { status: 504, instance: error.details.instance });
+  });
+
   test("blame the store if it stalls the batch ahead of theirs", async (t) => {
     const { client, lines, stallStore } = await stage(t);
     stallStore(STALL_MS);

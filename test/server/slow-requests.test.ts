@@ -72,7 +72,7 @@ test("an unknown outcome has its instance in the log too, and a malformed trace 
   assert.ok(!("trace" in (lines[0] ?? {})));
 });
 
-test("a request whose client disconnected is logged with its instance", async (t) => {
+test("a request whose client disconnected is logged with status 499", async (t) => {
   const { lines, log } = logged();
   const gone = new AbortController();
   const propose = () => {
