@@ -52,7 +52,7 @@ function trackReads(t: TestContext, cluster: MemoryCluster): () => string[] {
 /** Restarts the process, since a replica copies the methods of its store. */
 async function spyOnStore(t: TestContext, cluster: MemoryCluster) {
   await cluster.process(1).stop();
-  let spies;
+  let spies: Record<"recordIds" | "read", ReturnType<typeof t.mock.fn>>;
   await cluster.start(1, {
     store(real) {
       spies = { recordIds: t.mock.fn(real.recordIds), read: t.mock.fn(real.read) };
