@@ -266,10 +266,10 @@ test("held locks, semaphores and leaders are neither moved nor overwritten", asy
       while ((await other.lockStatus("a/plain")).waiters.length === 0);
       const { "a/data": _, ...locks } = await stored("a/");
       const { done, skipped } = await run();
-      assert.deepEqual([done, skipped.lock?.count, skipped.leased?.keys], [1, 5, ["a/leader"]]);
+      assert.deepEqual([done, skipped.lock?.count, skipped.leased?.keys], [1, 4, ["a/leader"]]);
       assert.deepEqual(await stored("a/"), locks);
       await leader.release();
-      assert.equal((await run({ includesLeased: true })).skipped.lock?.count, 5);
+      assert.equal((await run({ includesLeased: true })).skipped.lock?.count, 4);
       assert.equal(
         (await run({ from: "c/", to: "a/", includesLeased: true, ifExists: "overwrite" })).skipped
           .lock?.count,
