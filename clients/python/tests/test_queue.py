@@ -189,7 +189,7 @@ def test_a_cancellation_at_any_step_leaves_no_place(db, proxy, url, key):
 
 @pytest.mark.parametrize("noticed_by", ["server", "client"])
 def test_a_waiter_whose_lease_is_lost_starts_again(
-    db, proxied, url, key, pool, noticed_by, monkeypatch
+    db, proxied, proxy, url, key, pool, noticed_by, monkeypatch
 ):
     with db.lock(key, ttl=10 * LONG):
         waiter = pool.submit(proxied.lock, key, ttl=LONG, ordered=True)
@@ -197,6 +197,8 @@ def test_a_waiter_whose_lease_is_lost_starts_again(
         if noticed_by == "server":
             assert fetch(url, f"/v1/leases/{lease}/revoke", {}).status == 200
         else:
+            # A client that is still waiting for its grant would renew the lease instead.
+            until(lambda: proxy.seen(ACQUIRE))
             clock = _leases.now
             monkeypatch.setattr(_leases, "now", lambda: clock() + LONG)
     with waiter.result() as lock:
