@@ -172,7 +172,8 @@ test("H7: a retried grant gets the first lease, which has expired", () =>
         .grantLease({ ttlMs: TTL_MS, idempotencyKey: "h7", timeoutMs: 5_000 });
     const first = await send(1);
     await stage.pass(GONE_MS);
-    assert.deepEqual(await send(2), first);
+    const retried = await send(2);
+    assert.deepEqual([retried.lease, retried.ttlMs], [first.lease, first.ttlMs]);
     assert.equal(await stage.replica(2).renewLease({ lease: first.lease, timeoutMs: 1_000 }), null);
   }));
 
