@@ -72,6 +72,7 @@ export async function startLocks(t: Ending, { drivers, clients, endpointsOf }: S
   const contended = createTurns("locks/contended");
   let admitted: readonly Contender[] = [];
   let rounds = 0;
+  let rest: Promise<unknown> = Promise.resolve();
   const round = () =>
     [...libraries, ...old, ...admitted].flatMap((contender) =>
       KINDS.map(async (kind) => {
@@ -81,7 +82,7 @@ export async function startLocks(t: Ending, { drivers, clients, endpointsOf }: S
     );
   run(
     (async () => {
-      for (; !stopping.signal.aborted; rounds++) await Promise.all(round());
+      for (; !stopping.signal.aborted; rounds++) await rest.then(() => Promise.all(round()));
     })(),
   );
   /** Waits for the end of a round that begins after this call. */
@@ -92,6 +93,12 @@ export async function startLocks(t: Ending, { drivers, clients, endpointsOf }: S
 
   return {
     progress,
+    /** Begins no round meanwhile. The other locks stay held and awaited. */
+    restDuring(work: () => Promise<void>): Promise<void> {
+      const done = work();
+      rest = done;
+      return done;
+    },
     /** Resolves when a round has had these contenders. */
     admitNewClients(areAdmitted: boolean): Promise<void> {
       admitted = areAdmitted ? current : [];

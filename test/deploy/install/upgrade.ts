@@ -93,7 +93,7 @@ try {
     await locks.admitNewClients(!isRollback);
     if (addition === null) await untilCoordinatorResponds(cluster);
     addition ??= await begin();
-    await load.slowDownDuring(addition.finish);
+    await load.slowDownDuring(() => locks.restDuring(addition.finish));
     await addition.remove();
     const isSameRun = await addition.isInSameRun();
     assert.ok(isRollback || isSameRun, "the coordinator's run did not survive the upgrade");
