@@ -23,7 +23,7 @@ export function checkLag(name: string, { lag }: Health): Finding[] {
 export function checkSpace(name: string, { space }: Health): Finding[] {
   if (space === undefined) return [];
   const remedy =
-    'add capacity, because a full store refuses new data (docs/operating/monitoring.md, "Free space in a store"). The dashboard\'s "Largest writers" shows who fills it';
+    'add capacity, because a full store refuses new data (docs/operating/runbook.md, "Free space in a store"). The dashboard\'s "Largest writers" shows who fills it';
   const log = describeRetainedLog(space);
   return [
     warnIf(isFilling(space), `${name} space`, describeSpace(space), remedy),

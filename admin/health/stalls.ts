@@ -35,14 +35,14 @@ export function stallsOf({ unexecuted, frozenEpoch }: Progress): Stall[] {
     stalls.push({
       kind: "execution",
       found: `log entry ${unexecuted.instance} is committed, but has not executed ${durationAndCause(unexecuted)}`,
-      remedy: `correct the cause, and it executes by itself. A change of voters must wait until a majority of the next voters executes. \`epoxy instance ${unexecuted.instance}\` shows it at every datacenter (docs/operating/monitoring.md, "Execution is stalled")`,
+      remedy: `correct the cause, and it executes by itself. A change of voters must wait until a majority of the next voters executes. \`epoxy instance ${unexecuted.instance}\` shows it at every datacenter (docs/operating/runbook.md, "Execution is stalled")`,
     });
   if (frozenEpoch != null && frozenEpoch.sinceMs >= STALLED_AFTER_MS)
     stalls.push({
       kind: "epoch",
       found: `epoch ${frozenEpoch.epoch} has been frozen ${durationAndCause(frozenEpoch)}`,
       remedy:
-        'this datacenter takes no writes until the epoch ends. Correct the cause, and it ends by itself; `epoxy members cancel` cannot undo a freeze (docs/operating/monitoring.md, "An epoch stays frozen")',
+        'this datacenter takes no writes until the epoch ends. Correct the cause, and it ends by itself; `epoxy members cancel` cannot undo a freeze (docs/operating/runbook.md, "An epoch stays frozen")',
     });
   return stalls;
 }

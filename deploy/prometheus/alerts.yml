@@ -1,4 +1,4 @@
-# What each alert means and what to do: docs/operating/monitoring.md, "Alerts".
+# What each alert means and what to do: docs/operating/runbook.md, "Alerts".
 # Workers export the same metrics as servers. To avoid duplicate alerts, rules exclude them by epoxy_temporal_reachable, which only
 # workers have. So a server and its worker need different `instance` labels, which they have unless you relabel them.
 groups:

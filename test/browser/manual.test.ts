@@ -50,7 +50,7 @@ async function lookUpCode({ page, until, complaints }) {
   await until("the scripts have started", 'document.querySelector("#app").__vue_app__');
   await page.locator(".DocSearch-Button").click();
   await page.locator("#localsearch-input").fill("storageUnverified");
-  const result = 'a.result[href="/docs/operating/monitoring.html#readiness"]';
+  const result = 'a.result[href="/docs/operating/runbook.html#readiness"]';
   await until("the search result", `document.querySelector('${result}')`);
   const found = await page.$$eval("a.result", (links) => links.map(({ pathname }) => pathname));
   assert.ok(!found.includes("/spec/STATUS.html"), "only the manual's pages are searched");

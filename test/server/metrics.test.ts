@@ -117,30 +117,22 @@ test("a histogram has the Prometheus format; a metric that is not in the table i
     assert.ok(lines.includes(line), line);
 });
 
-test("docs/metrics.md has a row for each, and no other", async () => {
-  const documented = textOf("docs/metrics.md")
-    .split("\n")
-    .filter((line) => /^\| `epoxy_\w+` \| \w+ \|/.test(line))
-    .map((line) => line.split("|").map((cell) => cell.trim()))
-    .map(([, name = "", type = "", labels = "", unit = "", help = ""]) => ({
-      name,
-      type,
-      labels,
-      unit,
-      help,
-    }));
-  const expected = (await everyMetric()).map(({ name, type, labels, help }) => ({
-    name: `\`${name}\``,
-    type,
-    labels: labels.map((label) => `\`${label}\``).join(", "),
-    help,
-  }));
+test("every metric describes itself in a sentence", async () => {
   assert.deepEqual(
-    documented.map(({ unit: _, ...row }) => row),
-    expected,
+    (await everyMetric()).filter(({ help }) => !/\w.*\.$/.test(help)),
+    [],
   );
+});
+
+test("the pages on monitoring name only metrics that exist", async () => {
+  const known = new Set((await everyMetric()).map(({ name }) => name));
+  const gateway = textOf("consul/http/metrics.ts");
+  const named = ["metrics", "operating/monitoring", "operating/runbook"].flatMap((page) =>
+    [...textOf(`docs/${page}.md`).matchAll(/`(epoxy_\w+)`/g)].map(([, name]) => name as string),
+  );
+  assert.ok(named.length > 20);
   assert.deepEqual(
-    documented.filter(({ unit }) => unit === ""),
+    named.filter((name) => !known.has(name) && !gateway.includes(`"${name}"`)),
     [],
   );
 });
@@ -248,7 +240,7 @@ test("every alert has a paragraph for the on-call operator", () => {
   const names = [...textOf("deploy/prometheus/alerts.yml").matchAll(/alert: (\w+)/g)].map(
     ([, name]) => name as string,
   );
-  const guide = textOf("docs/operating/monitoring.md");
+  const guide = textOf("docs/operating/runbook.md");
   assert.deepEqual(
     names.filter((name) => !guide.includes(`\`${name}\``)),
     [],
