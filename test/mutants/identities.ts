@@ -3,7 +3,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 const JWT = "server/access/jwt.ts";
 const KEYS = "server/access/issuer-keys.ts";
 
-/** docs/operating/reference.md, "JWTs": each mutant omits a rule of their verification. */
+/** spec/AUTHENTICATION.md, "JWTs": each mutant omits a rule of their verification. */
 export const identities: readonly Mutant[] = [
   mutant(
     "the keys of one entry verify a token for all entries of its issuer",

@@ -1,6 +1,6 @@
 /**
  * Release 0.5.0 could mark an intact store as cloned. These are the steps of
- * docs/operating/reference.md for a cluster in which that happened to a majority.
+ * spec/INTEGRITY.md for a cluster in which that happened to a majority.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
