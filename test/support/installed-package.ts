@@ -147,7 +147,7 @@ export function describeInstalled(name: string, install: (folder: string) => voi
         "README.md",
         "LICENSE",
         "CHANGELOG.md",
-        "docs/guides/README.md",
+        "docs/guides/retries.md",
         "dist/console-bundle/index.html",
       ]) {
         assert.ok(
