@@ -1,4 +1,4 @@
-/** The data types of the protocol, all of them readonly. docs/glossary.md explains the words. */
+/** The data types of the protocol, all of them readonly. spec/README.md explains the words. */
 import type {
   LossRecord,
   PreviousRecord,
