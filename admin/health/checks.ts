@@ -152,7 +152,7 @@ function checkReconfiguration(cluster: ClusterResponse, hasQuorum: boolean): Fin
 }
 
 const noQuorum =
-  'No reachable voter has a quorum, so members cannot be changed now. If a majority is lost for good: docs/operating/recovery.md, "A majority is lost for good"';
+  'No reachable voter has a quorum, so members cannot be changed now. If a majority is lost for good: docs/operating/recovery.md, "Lost quorum"';
 
 type Survey = {
   readonly cluster: ClusterResponse;

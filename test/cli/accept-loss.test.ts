@@ -1,4 +1,4 @@
-/** What `epoxy accept-loss` saves and says (docs/operating/lost-records.md). */
+/** What `epoxy accept-loss` saves and says (docs/operating/recovery.md, "Lost records"). */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";

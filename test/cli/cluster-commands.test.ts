@@ -298,10 +298,7 @@ describe("cluster commands", () => {
     for (const id of [1, 3])
       assert.match(
         stdout,
-        new RegExp(
-          `^datacenter ${id} .*: start its servers, .*recovery\\.md, "A majority is lost for good"$`,
-          "m",
-        ),
+        new RegExp(`^datacenter ${id} .*: start its servers, .*recovery\\.md, "Lost quorum"$`, "m"),
       );
     const status = await runCli(["status", "--api", stub.url]);
     assert.equal(status.code, 4);

@@ -1,5 +1,5 @@
 /**
- * The procedures of docs/operating/lost-records.md, after a real eviction, on the shipped
+ * The procedures for lost records in recovery.md, after a real eviction, on the shipped
  * configuration of Redis.
  */
 import assert from "node:assert/strict";

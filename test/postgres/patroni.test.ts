@@ -1,4 +1,4 @@
-/** What docs/operating/stores.md says about Patroni, on a real one. */
+/** What deploy/postgres/README.md says about Patroni, on a real one. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { increment } from "../proposals/store-harness.ts";

@@ -40,7 +40,7 @@ export const noPatroni: string | false =
 const failoverTimeoutMs = scaled(120_000);
 const POLL_MS = 200;
 /**
- * Strict synchronous mode, as docs/operating/stores.md gives it. A failover waits for `ttl`, which
+ * Strict synchronous mode, as in deploy/postgres/README.md. A failover waits for `ttl`, which
  * is the shortest that Patroni allows.
  */
 const WITH_STANDBY = {
