@@ -8,7 +8,8 @@ import { PROBLEM_CODES } from "../../protocol/codes.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 const textOf = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
-const [api, peerMessages] = textOf("docs/http-api.md").split("## Between datacenters");
+const api = textOf("docs/http-api.md");
+const peerMessages = textOf("spec/PEERS.md");
 const documented = (text: string, pattern: RegExp) =>
   [...text.matchAll(pattern)].map(([, name]) => name as string).sort();
 
@@ -102,9 +103,9 @@ test("every peer message is documented", () => {
   assert.deepEqual([...inTables].filter((name) => name !== "POST").sort(), kinds.sort());
 });
 
-/** The codes in the first table of a section of the monitoring guide. */
+/** The codes in the first table of a section of the runbook. */
 function codesUnder(heading: string): string[] {
-  const [, section] = textOf("docs/operating/monitoring.md").split(`\n## ${heading}\n`);
+  const [, section] = textOf("docs/operating/runbook.md").split(`\n## ${heading}\n`);
   const [table] = section.slice(section.indexOf("| Code |")).split("\n\n");
   return documented(table, /^\| `(\w+)`/gm);
 }
