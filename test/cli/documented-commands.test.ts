@@ -27,6 +27,7 @@ const pages = [
   "docs/releasing.md",
   "spec/STATUS.md",
   "examples/reservations/README.md",
+  "test/README.md",
   "test/faults/torture/README.md",
 ];
 const shellBlocks = allPages
