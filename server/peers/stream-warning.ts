@@ -39,7 +39,7 @@ export function createStreamWarning(log: Logger, peer: string): StreamWarning {
       hasWarned = true;
       log.warn(
         { error: lastReason },
-        `no stream can be opened to ${peer}, so each message is an HTTP request, which takes more CPU. A proxy probably does not pass on the upgrade to ${STREAM_PROTOCOL} at ${STREAM_PATH}: see SECURITY.md`,
+        `no stream can be opened to ${peer}, so each message is an HTTP request, which takes more CPU. A proxy probably does not pass on the upgrade to ${STREAM_PROTOCOL} at ${STREAM_PATH}: see docs/operating/proxies.md`,
       );
     },
   };
