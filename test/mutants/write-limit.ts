@@ -3,7 +3,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 const LIMIT = "server/http/write-limit.ts";
 const USAGE = "server/http/usage.ts";
 
-/** SECURITY.md, "A limit on writes": each mutant omits one of its rules. */
+/** spec/AUTHENTICATION.md, "Write limits": each mutant omits one of its rules. */
 export const writeLimit: readonly Mutant[] = [
   mutant(
     "the limit ignores results",
