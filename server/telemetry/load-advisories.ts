@@ -5,7 +5,7 @@ import type { Advisory } from "../../proposals/ports.ts";
 const SERVERS_CONFLICT: Advisory = {
   code: "serversConflict",
   message:
-    'the servers of this datacenter abort each other\'s transactions, which slows its writes: send peers and writes to one server, and keep the others as standbys (docs/operating/install.md, "Several servers in one datacenter")',
+    'the servers of this datacenter abort each other\'s transactions, which slows its writes: send peers and writes to one server, and keep the others as standbys (docs/operating/proxies.md, "Several servers in one datacenter")',
 };
 
 const STORE_TOO_SLOW: Advisory = {

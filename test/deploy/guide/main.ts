@@ -15,6 +15,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readFileSync,
+  realpathSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
@@ -22,7 +23,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { readVersion } from "../../../scripts/release/version.mjs";
-import { findTemporal } from "../../../scripts/tools.mjs";
+import { temporalVersion } from "../../../scripts/setup/programs.mjs";
+import { findTemporal, noTelemetry } from "../../../scripts/tools.mjs";
 import { type Block, blocksOf, repository } from "../../support/doc-blocks.ts";
 import { npmPack } from "../../support/npm-pack.ts";
 import { command, createMachine, homeOf, layLine, type Machine } from "./machine.ts";
@@ -42,8 +44,10 @@ const ADDRESSES = new Map(
 const EVERYWHERE = "every machine";
 const WORKSTATION = "a workstation";
 const TEMPORAL = "temporal";
+const EXTERNAL_TEMPORAL = "10.9.0.1";
 const UNTIL_HEALTHY = "until epoxy status --check; do sleep 2; done";
 
+const temporalCli = realpathSync(findTemporal() ?? assert.fail("the Temporal CLI is missing"));
 const folder = mkdtempSync(join(tmpdir(), "epoxy-guide-"));
 const line = layLine(folder);
 const machines = new Map<string, Machine>();
@@ -55,23 +59,20 @@ const npmCache = join(folder, "npm");
  */
 const installed = "0.0.1";
 const upgraded = readVersion(repository);
-const packages = [installed, upgraded].map(pack);
+const packages = [...[installed, upgraded].map(pack), packTemporal()];
 
-line.join(TEMPORAL, "10.9.0.1");
-const startTemporal = blocks
-  .find(({ where }) => where === TEMPORAL)
-  ?.text.replace(TEMPORAL, findTemporal() as string) as string;
+// Only the older installation uses this Temporal. The guide's machines run their own.
+line.join(TEMPORAL, EXTERNAL_TEMPORAL);
+const startTemporal = ["server", "start-dev", "--ip", "0.0.0.0", "--db-filename", "temporal.db"];
 const temporal = spawn(
   "ip",
-  ["netns", "exec", `epoxy-guide-${TEMPORAL}`, "sh", "-c", `exec env ${startTemporal}`],
-  {
-    cwd: folder,
-    stdio: "ignore",
-  },
+  ["netns", "exec", `epoxy-guide-${TEMPORAL}`, temporalCli, ...startTemporal],
+  { cwd: folder, env: { ...process.env, ...noTelemetry }, stdio: "ignore" },
 );
 try {
   for (const block of blocks) await carryOut(block);
   await checkRestored();
+  checkOwnTemporal();
   for (const machine of machines.values()) await machine.cutPower();
   await checkOlderInstallation();
   console.log(`guide  ${blocks.length} blocks of ${PAGES.join(", ")} did what they say`);
@@ -116,10 +117,19 @@ function pack(version: string): string {
   return file;
 }
 
+/** Stands in for the archive of Temporal's release, under the name that the guide gives it. */
+function packTemporal(): string {
+  const file = join(folder, `temporal_cli_${temporalVersion}_linux_amd64.tar.gz`);
+  cpSync(temporalCli, join(folder, "temporal-cli", "temporal"));
+  const source = ["--directory", join(folder, "temporal-cli"), "temporal"];
+  command("tar", "--create", "--gzip", "--file", file, ...source);
+  return file;
+}
+
 async function carryOut(block: Block): Promise<void> {
   const [, names = "", address, down, how] =
     /^(.*?)(?: at (\S+))?(?: while (\w+) is (off|lost))?$/.exec(block.where ?? "") ?? [];
-  if ([EVERYWHERE, TEMPORAL].includes(names)) return;
+  if (names === EVERYWHERE) return;
   if (names === WORKSTATION) return play({ name: WORKSTATION, run: runOnWorkstation }, block);
   if (down !== undefined) await machineOf(down).cutPower();
   if (down !== undefined && how === "lost") lost.add(down);
@@ -156,6 +166,21 @@ async function checkRestored(): Promise<void> {
   for (const machine of [paris, machineOf("tokyo")]) assertServes(machine, ["epoxy"], upgraded);
 }
 
+/** Other machines cannot reach a datacenter's Temporal, and the datacenter serves without it. */
+function checkOwnTemporal(): void {
+  const paris = machineOf("paris");
+  const connects = (machine: Machine, host: string, port: number) =>
+    machine.run(`(: > /dev/tcp/${host}/${port}) 2> /dev/null && echo yes || echo no`) === "yes\n";
+  assert.ok(connects(machineOf("tokyo"), "10.1.0.1", 7110));
+  for (const port of [7233, 8233]) {
+    assert.ok(connects(paris, "127.0.0.1", port), `Temporal listens on ${port}`);
+    assert.ok(!connects(machineOf("tokyo"), "10.1.0.1", port), `port ${port} is closed to tokyo`);
+  }
+  paris.run("systemctl stop epoxy-temporal; systemctl restart epoxy");
+  paris.run("until epoxy health; do sleep 2; done; epoxy put without-temporal written");
+  assert.ok(!connects(paris, "127.0.0.1", 7233), "Epoxy's unit does not start Temporal");
+}
+
 async function checkOlderInstallation(): Promise<void> {
   // The guide's step that installs the package also moves this folder.
   mkdirSync(join(homeOf(folder, "lima"), "secrets"), { recursive: true });
@@ -163,13 +188,18 @@ async function checkOlderInstallation(): Promise<void> {
   const blockWith = (part: string) =>
     blocks.find(({ text }) => text.includes(part)) ?? assert.fail(`no block has ${part}`);
   play(lima, blockWith("useradd"));
-  installWithSeparateUnits(lima);
+  installWithSeparateUnits(lima, `${EXTERNAL_TEMPORAL}:7233`);
   play(lima, blockWith("try-restart"));
   assertServes(lima, ["epoxy-server", "epoxy-worker"], upgraded);
   lima.run(`systemctl disable epoxy-server epoxy-worker
     systemctl enable --now epoxy
     ${UNTIL_HEALTHY}`);
   assertServes(lima, ["epoxy"], upgraded);
+  // The installation keeps its Temporal, although it has the unit of the bundled one.
+  assert.equal(
+    lima.run("for state in enabled active; do systemctl is-$state epoxy-temporal || true; done"),
+    "disabled\ninactive\n",
+  );
 }
 
 function machineOf(name: string): Machine {
@@ -214,7 +244,6 @@ async function newMachine(name: string): Promise<Machine> {
     VERSION: installed,
     NAME: name,
     ADDRESS: address,
-    TEMPORAL: "10.9.0.1:7233",
     OPERATOR_PASSWORD: randomBytes(32).toString("hex"),
     npm_config_registry: command("npm", "config", "get", "registry").trim(),
     npm_config_offline: "true",

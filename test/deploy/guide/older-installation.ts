@@ -1,16 +1,17 @@
 /**
- * An installation with the two separate units, its secrets in the config file, and a cluster that
- * began with `bootstrap`.
+ * An installation with the two separate units, its secrets in the config file, a Temporal on
+ * another machine, and a cluster that began with `bootstrap`.
  */
 import assert from "node:assert/strict";
 import type { Health } from "../../../admin/health/member.ts";
 import type { Machine } from "./machine.ts";
 
 /** Steps 3 to 6 of such an installation, on a machine that has the package. */
-export function installWithSeparateUnits(machine: Machine): void {
+export function installWithSeparateUnits(machine: Machine, temporal: string): void {
   machine.run(String.raw`
     secret() { node --print 'crypto.randomBytes(32).toString("hex")'; }
     export PEER_SECRET=$(secret) ADMIN_TOKEN=$(secret) READ_TOKEN=$(secret) REDIS_PASSWORD=$(secret)
+    export TEMPORAL=${temporal}
     install --owner redis --group redis --mode 600 /opt/epoxy/deploy/redis/* /etc/redis/
     sed --in-place "s/SECRET/$REDIS_PASSWORD/; s/ANOTHER/$OPERATOR_PASSWORD/" /etc/redis/users.acl
     systemctl restart redis-server
