@@ -24,6 +24,7 @@ const pages = [
   ...manual,
   "ARCHITECTURE.md",
   "CONTRIBUTING.md",
+  "deploy/README.md",
   "docs/releasing.md",
   "spec/STATUS.md",
   "examples/reservations/README.md",

@@ -32,12 +32,7 @@ test("epoxy dev turns off Temporal's version check, and the UI's news feed if th
 });
 
 test("every file that starts Temporal turns off its version check", () => {
-  // The Kubernetes guide only describes the chart's command.
-  const files = filesWith(
-    "start-dev|TestWorkflowEnvironment\\.create",
-    ":!docs/operating/kubernetes.md",
-    ":!CHANGELOG.md",
-  );
+  const files = filesWith("start-dev|TestWorkflowEnvironment\\.create", ":!CHANGELOG.md");
   const isOff = /TEMPORAL_VERSION_CHECK_DISABLED(=1 |: "1"|, value: "1")|noTelemetry/;
   assert.deepEqual(
     files.filter((file) => !isOff.test(textOf(file))),
