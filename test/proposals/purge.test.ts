@@ -38,7 +38,7 @@ test("a cluster that is formed with purging levels off under a churn of new name
     }
   }
   // One name an hour: a store holds those of two purge days, of a little over 24 hours each.
-  // docs/limits.md computes the steady size from this peak.
+  // docs/operating/sizing.md computes the steady size from this peak.
   const peak = Math.max(...counts);
   assert.ok(peak >= 48 && peak <= 54, `${peak} tombstones`);
 });
