@@ -159,7 +159,7 @@ function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effec
   const failed = voters.filter((voter) => ![...usable, ...stillVoting, ...unknown].includes(voter));
   // "Repair" could be taken for emptying stores that have the last copies.
   const remedy = failed.some(hasLostRecords)
-    ? "follow docs/operating/lost-records.md"
+    ? "follow docs/operating/recovery.md#lost-records"
     : recovery([...failed, ...unknown], majority - usable.length - stillVoting.length);
   // From the minority side of a partition, a working majority looks the same as one that is down.
   const unlessPartition =

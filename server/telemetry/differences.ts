@@ -13,7 +13,8 @@ export function differenceAdvisories({ verification, members }: ReplicaReport): 
     ) ?? [];
   if (differing.length === 0) return [];
   const names = differing.map(({ name }) => name).join(", ");
-  const remedy = "run `epoxy verify`, which names them, and see docs/operating/lost-records.md";
+  const remedy =
+    "run `epoxy verify`, which names them, and see docs/operating/recovery.md#lost-records";
   return [
     {
       code: "recordsDiffer",
