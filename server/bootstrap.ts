@@ -117,7 +117,7 @@ async function refuseSecondCluster(components: Components): Promise<void> {
     "badRequest",
     `--bootstrap would start a second cluster "${components.settings.cluster}" on this empty ${noun}: ${evidence.join("; ")}. ` +
       "If this datacenter is new or has lost its data, start it without --bootstrap (EPOXY_BOOTSTRAP, or bootstrap in the config file) " +
-      'and add it from another datacenter: docs/operating/recovery.md, "A disk is lost, or older than it was". ' +
+      'and add it from another datacenter: docs/operating/recovery.md, "Lost disk". ' +
       `If it has not, correct ${flag}. To start a new cluster, give it another name with --cluster, and list only empty datacenters in replicas`,
   );
 }

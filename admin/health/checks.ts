@@ -231,7 +231,7 @@ function checkMember(member: Health, survey: Survey): Finding[] {
         false,
         `joining, although ${member.votes ? "it is a voter" : "no membership change is in progress"}: its storage was wiped`,
         hasQuorum
-          ? `epoxy members rejoin ${member.name} (docs/operating/recovery.md, "A disk is lost, or older than it was")`
+          ? `epoxy members rejoin ${member.name} (docs/operating/recovery.md, "Lost disk")`
           : `start the others. ${noQuorum}`,
       ),
     ];

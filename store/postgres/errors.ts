@@ -14,7 +14,7 @@ export class Refusal extends Error {
 }
 
 const REJOIN =
-  'this datacenter must join again with an empty schema; see docs/operating/recovery.md, "A disk is lost, or older than it was"';
+  'this datacenter must join again with an empty schema; see docs/operating/recovery.md, "Lost disk"';
 
 export const REFUSALS = {
   standby: { what: "is a standby", fix: "give the address of the primary" },

@@ -19,7 +19,7 @@ const HAS_REPLICAS: Advisory = {
 const PROMOTED: Advisory = {
   code: "redisPromoted",
   message:
-    'This Redis is a promoted replica, so it may lack acknowledged writes: if the datacenter joined before the promotion, empty this Redis and let the datacenter rejoin (docs/operating/recovery.md, "A disk is lost, or older than it was").',
+    'This Redis is a promoted replica, so it may lack acknowledged writes: if the datacenter joined before the promotion, empty this Redis and let the datacenter rejoin (docs/operating/recovery.md, "Lost disk").',
 };
 
 /** @throws as `call`, if Redis is unreachable or busy */

@@ -9,7 +9,7 @@ import { describeError } from "./errors.ts";
 import type { RedisStoreOptions } from "./options.ts";
 
 const LOST =
-  'holds less than it has acknowledged, because its disk was emptied or put back to an older state: see docs/operating/recovery.md, "A disk is lost, or older than it was"';
+  'holds less than it has acknowledged, because its disk was emptied or put back to an older state: see docs/operating/recovery.md, "Lost disk"';
 const OUTDATED =
   "has later writes of this process than the process itself knows, because the process was put back from a snapshot: restart this process";
 
