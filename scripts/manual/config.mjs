@@ -30,6 +30,19 @@ function adaptRenderer(markdown) {
   };
 }
 
+/**
+ * Drops stop words from the index and from queries. A section ranks higher for each word of a query
+ * that it has, and as a prefix, "a" matches nearly everything. VitePress sends this function's
+ * source to the browser, so it can use nothing outside itself.
+ *
+ * @param {string} term
+ */
+function processTerm(term) {
+  const word = term.toLowerCase();
+  const stopWords = "a an and are by do does for from how i in is it my of on or the to with";
+  return stopWords.split(" ").includes(word) ? null : word;
+}
+
 export const config = {
   title: "Epoxy",
   description: "The manual of Epoxy, a geo-distributed, strongly consistent key-value store",
@@ -56,8 +69,14 @@ export const config = {
     outline: [2, 3],
     search: {
       provider: "local",
-      // The default allows a typo even in four letters, so that "lock" finds "look".
-      options: { detailedView: true, miniSearch: { searchOptions: { fuzzy: 0.1 } } },
+      options: {
+        detailedView: true,
+        miniSearch: {
+          options: { processTerm },
+          // The default allows a typo even in four letters, so that "lock" finds "look".
+          searchOptions: { fuzzy: 0.1 },
+        },
+      },
     },
   },
 };

@@ -12,6 +12,7 @@ import { packManual } from "../../scripts/release/manual.mjs";
 import { hasPython } from "../../scripts/tools.mjs";
 import { noBrowser, openPage, startBrowser } from "../support/browser.ts";
 import { blocksOf, repository, spansOf, textOf } from "../support/doc-blocks.ts";
+import { manualQueries } from "../support/manual-queries.ts";
 
 const site = join(repository, ".epoxy", "manual");
 const command = join(repository, "scripts", "manual.mjs");
@@ -153,6 +154,39 @@ for (const [name, view] of Object.entries({
     await lookUpCode(opened);
   });
 }
+
+test("the search has the right section in its first three results for 18 of 20 queries", {
+  skip: noBrowser,
+}, async (t) => {
+  const { page, until, complaints } = await openPage(browser, origin);
+  await until("the scripts have started", 'document.querySelector("#app").__vue_app__');
+  await page.locator(".DocSearch-Button").click();
+  const input = await page.waitForSelector("#localsearch-input");
+  // Typing key by key would also show the results for a part of the query.
+  const paste = (text: string) =>
+    input.evaluate((box: HTMLInputElement, value) => {
+      box.value = value;
+      box.dispatchEvent(new Event("input"));
+    }, text);
+  const misses = [];
+  for (const [query, sections] of Object.entries(manualQueries)) {
+    await paste("");
+    await until("no results", '!document.querySelector("a.result")');
+    await paste(query);
+    await until(`results for "${query}"`, 'document.querySelector("a.result")');
+    const found = await page.$$eval("a.result", (links) =>
+      links.slice(0, 3).map((link) => {
+        const isIntroduction = link.querySelectorAll(".titles .title").length === 1;
+        return link.pathname.slice(1).replace(/html$/, "md") + (isIntroduction ? "" : link.hash);
+      }),
+    );
+    if (!found.some((section) => sections.includes(section)))
+      misses.push(`"${query}" finds ${found.join(", ")}`);
+  }
+  for (const miss of misses) t.diagnostic(miss);
+  assert.ok(misses.length <= 2, misses.join("\n"));
+  assert.deepEqual(complaints(), []);
+});
 
 test("a release's archive is served as the guide says", {
   skip: noBrowser || (!hasPython() && "Python is missing"),
