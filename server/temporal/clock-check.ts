@@ -1,6 +1,7 @@
 /**
  * Checks the clock before a cluster is bootstrapped. There are no other voters to compare with yet,
- * so it is compared with Temporal's clock: spec/KEYS.md, "The first hour".
+ * so it is compared with Temporal's clock, which helps only if Temporal runs on another machine:
+ * spec/KEYS.md, "The first hour".
  */
 
 import { randomUUID } from "node:crypto";
