@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { temporalVersion } from "../../scripts/setup/programs.mjs";
 import { repository, textOf } from "../support/doc-blocks.ts";
 
 const NAME = "epoxy-temporal.service";
@@ -21,6 +22,12 @@ test("Temporal listens on loopback, at the address in the guide's settings", () 
   const [, ip, port] = /^ExecStart=.* --ip (\S+) --port (\d+) /m.exec(unit) ?? [];
   assert.equal(ip, "127.0.0.1");
   assert.ok(textOf("docs/operating/install.md").includes(`"temporal": "${ip}:${port}"`));
+});
+
+test("the guide installs the Temporal CLI that the set-up pins", () => {
+  const guide = textOf("docs/operating/install.md");
+  assert.ok(guide.includes(`/releases/tag/v${temporalVersion})`));
+  assert.ok(guide.includes(`temporal_cli_${temporalVersion}_linux_amd64.tar.gz`));
 });
 
 test("Temporal has the sandbox of Epoxy's own unit", () => {

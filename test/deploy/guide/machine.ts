@@ -152,6 +152,8 @@ export function createMachine(
     root,
   );
   installNode(root);
+  // debootstrap writes none, and without it `localhost` does not resolve.
+  writeFileSync(join(root, "etc/hosts"), `127.0.0.1 localhost ${name}\n`);
   for (const file of files) cpSync(file, join(home, basename(file)));
   const exported = Object.entries(variables).map(([key, value]) => `export ${key}='${value}'\n`);
   writeFileSync(join(home, ".exported"), exported.join(""));
