@@ -4,15 +4,15 @@
  */
 
 import { createReadStream } from "node:fs";
-import { type FileHandle, mkdtemp, open, rm } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { whyUnreadable } from "../lib/input/unreadable.ts";
 import { CommandError } from "./exit.ts";
 import { standardInput } from "./io.ts";
 import { inputName } from "./output.ts";
 import { type Place, resolvePlace } from "./output-file.ts";
+import { openTemporaryFile } from "./temporary-file.ts";
 
 /** `read` begins at the start of the file each time. */
 export type Source = {
@@ -42,19 +42,14 @@ export async function openSource(file: string): Promise<Source> {
   };
 }
 
-/**
- * Copies a pipe or device to a temporary file. The file is deleted while it is open, so nothing
- * remains of it.
- */
+/** Copies a pipe or device to a temporary file. */
 async function copyOf(name: string, place: Exclude<Place, { kind: "file" }>): Promise<FileHandle> {
-  const folder = await mkdtemp(join(tmpdir(), "epoxy-input-"));
+  const copy = await openTemporaryFile();
   try {
-    const copy = await open(join(folder, "copy"), "wx+", 0o600);
-    await rm(folder, { recursive: true });
     for await (const chunk of streamOf(place)) await copy.appendFile(chunk as Uint8Array);
     return copy;
   } catch (error) {
-    await rm(folder, { recursive: true, force: true });
+    await copy.close();
     const { syscall } = error as NodeJS.ErrnoException;
     const where =
       syscall === "write" ? `a copy of ${name} in ${tmpdir()} (TMPDIR names another folder)` : name;

@@ -19,6 +19,8 @@ type Selection = Pick<ListOptions, "prefix" | "read" | "signal">;
 type ExportOptions = Selection & {
   /** false: the keys are listed page by page, in constant memory, and may tear a transaction. */
   readonly snapshot?: boolean | undefined;
+  /** Default: the snapshot is held in memory. */
+  readonly readSnapshot?: ReadSnapshot;
   /** Takes the next lines of the file, and the number of keys so far. */
   onPage(lines: string, keys: number): void | Promise<void>;
 };
@@ -33,17 +35,19 @@ type Pages = {
   readonly pages: Iterable<readonly KeyResponse[]> | AsyncIterable<readonly KeyResponse[]>;
   readonly position?: string;
 };
+export type ReadSnapshot = (client: Exporter, selection: Selection) => Promise<Pages>;
 
 /** A failure leaves a header without a trailer, which an import refuses. @throws RequestError */
 export async function exportPrefix(
   client: Exporter,
-  { prefix, read = "linearizable", signal, snapshot = true, onPage }: ExportOptions,
+  { prefix, read = "linearizable", signal, snapshot = true, ...given }: ExportOptions,
 ): Promise<ExportReport> {
+  const { readSnapshot = readIntoMemory, onPage } = given;
   const takenAtMs = Date.now();
   await onPage(exportHeader(takenAtMs), 0);
   const selection = { prefix, read, signal };
   const { pages, position }: Pages = snapshot
-    ? await readSnapshot(client, selection)
+    ? await readSnapshot(client, selection).catch(withWayOut)
     : { pages: listPages(client, selection) };
   const copies = createCopyFilter();
   const readTtls = createTtlReader(client, takenAtMs, signal);
@@ -76,8 +80,8 @@ async function* listPages(
   }
 }
 
-async function readSnapshot(client: Exporter, selection: Selection): Promise<Pages> {
-  const { entries, position } = await client.snapshot(selection).catch(withWayOut);
+async function readIntoMemory(client: Exporter, selection: Selection): Promise<Pages> {
+  const { entries, position } = await client.snapshot(selection);
   function* pages(): Generator<readonly KeyResponse[]> {
     let start = 0;
     let bytes = 0;

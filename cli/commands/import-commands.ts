@@ -25,7 +25,7 @@ export function registerExportAndImport(program: Command): void {
     .addOption(new Option("--ttls", "the default").hideHelp())
     .option(
       "--no-snapshot",
-      "read page by page, for more than 512 MiB; the file may have a part of a transaction",
+      "read page by page, for a load balancer over several datacenters; the file may have a part of a transaction",
     )
     .addOption(
       new Option(

@@ -51,10 +51,11 @@ for (const options of ["", "--no-snapshot"])
     assert.match(stdout, /^\{"epoxyExport":1,.*\n$/);
   });
 
-test("a snapshot that is too large names --no-snapshot", async (t) => {
+test("a snapshot that is too large for memory names --no-snapshot", async (t) => {
   const { run, fill } = await importStage(t);
   await fill({ a: "1" });
-  const aroundSnapshot = (snapshot, query) => snapshot({ ...query, maxBytes: 1 });
+  const aroundSnapshot = (snapshot, query) =>
+    snapshot({ ...query, onPage: undefined, maxBytes: 1 });
   const { code, stderr } = await run("export", { aroundSnapshot });
   assert.match(stderr, /memory limit.*epoxy export --no-snapshot/);
   assert.equal(code, 1);
