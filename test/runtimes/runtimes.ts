@@ -146,13 +146,13 @@ export function describeRuntimes({ nodes = [], nexts = [], modules = [] }: Costl
 
     for (const module of ["commonjs", ...modules]) {
       test(`compiles with TypeScript 5 in a CommonJS project whose "module" is ${module}`, async () => {
-        const released = (version: string) =>
-          textOf(`test/types/program-of-${version}.ts`).replace(/"\.\.\/.*"/, '"epoxy-client"');
+        // The project lacks Node's types, since the client's declarations must not need them.
+        const buffer = "declare const Buffer: { from(text: string): Uint8Array };\n";
+        const released = textOf("test/types/program-of-0-7-0.ts") + buffer;
         const files = {
           "first.ts": typed("epoxy-client"),
           "second.ts": typed("epoxy/client"),
-          "third.ts": released("0-3-0"),
-          "fourth.ts": released("0-4-0"),
+          "third.ts": released.replace(/"\.\.\/.*"/, '"epoxy-client"'),
         };
         project.write(files);
         const options = ["--module", module, "--target", "es2020", "--strict", "--declaration"];
