@@ -5,7 +5,7 @@
  */
 import type { FileHandle } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import type { ReadSnapshot } from "../admin/bulk/export.ts";
+import { type ReadSnapshot, smallPagesOf } from "../admin/bulk/export.ts";
 import { checkHeap, entryMemoryBytes } from "../epoxy-client/src/core/collected.ts";
 import { type SnapshotEntry, sortKeyOf } from "../epoxy-client/src/watch/snapshot.ts";
 import { whyUnreadable } from "../lib/input/unreadable.ts";
@@ -18,12 +18,11 @@ type Kept = Page | { readonly position: number; readonly length: number };
 
 /** A smaller export needs no writable folder. */
 const MEMORY_BYTES_MAX = 32 * 2 ** 20;
-const PAGE_ENTRIES = 1_000;
 
 export function createSnapshotSpool(memoryBytesMax = MEMORY_BYTES_MAX) {
-  let file: FileHandle | undefined;
-  let fileBytes = 0;
   const emptyScan = () => ({
+    file: undefined as FileHandle | undefined,
+    fileBytes: 0,
     pages: [] as Kept[],
     bytes: 0,
     lastName: "",
@@ -31,8 +30,13 @@ export function createSnapshotSpool(memoryBytesMax = MEMORY_BYTES_MAX) {
   });
   let scan = emptyScan();
 
+  async function discard(): Promise<void> {
+    await scan.file?.close();
+    scan = emptyScan();
+  }
+
   async function onPage(entries: Page, isFirst: boolean): Promise<void> {
-    if (isFirst) scan = emptyScan();
+    if (isFirst) await discard();
     const scanned: SnapshotEntry[] = [];
     for (const entry of entries) {
       const name = sortKeyOf(entry.key);
@@ -50,20 +54,20 @@ export function createSnapshotSpool(memoryBytesMax = MEMORY_BYTES_MAX) {
   async function store(page: Page): Promise<Kept> {
     const bytes = Buffer.from(JSON.stringify(page));
     try {
-      file ??= await openTemporaryFile();
-      await file.appendFile(bytes);
+      scan.file ??= await openTemporaryFile();
+      await scan.file.appendFile(bytes);
     } catch (error) {
       const where = `a copy of the export in ${tmpdir()} (TMPDIR names another folder)`;
       throw new CommandError(`${where}: ${whyUnreadable(error)}`);
     }
-    fileBytes += bytes.length;
-    return { position: fileBytes - bytes.length, length: bytes.length };
+    scan.fileBytes += bytes.length;
+    return { position: scan.fileBytes - bytes.length, length: bytes.length };
   }
 
   async function load(kept: Kept): Promise<Page> {
     if (!("position" in kept)) return kept;
     const bytes = Buffer.alloc(kept.length);
-    await file?.read(bytes, 0, kept.length, kept.position);
+    await scan.file?.read(bytes, 0, kept.length, kept.position);
     return JSON.parse(bytes.toString());
   }
 
@@ -80,9 +84,7 @@ export function createSnapshotSpool(memoryBytesMax = MEMORY_BYTES_MAX) {
         }
         if (!scan.changes.has(name)) merged.push(entry);
       }
-      const live = merged.filter(({ deleted }) => !deleted);
-      for (let at = 0; at < live.length; at += PAGE_ENTRIES)
-        yield live.slice(at, at + PAGE_ENTRIES);
+      yield* smallPagesOf(merged.filter(({ deleted }) => !deleted));
     }
   }
 
@@ -90,5 +92,5 @@ export function createSnapshotSpool(memoryBytesMax = MEMORY_BYTES_MAX) {
     const { position } = await client.snapshot({ ...selection, onPage });
     return { pages: merge(), position };
   };
-  return { read, close: async (): Promise<void> => file?.close() };
+  return { read, close: discard };
 }

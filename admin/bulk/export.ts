@@ -82,18 +82,19 @@ async function* listPages(
 
 async function readIntoMemory(client: Exporter, selection: Selection): Promise<Pages> {
   const { entries, position } = await client.snapshot(selection);
-  function* pages(): Generator<readonly KeyResponse[]> {
-    let start = 0;
-    let bytes = 0;
-    for (const [at, entry] of entries.entries()) {
-      bytes += entryMemoryBytes(entry);
-      if (bytes < SNAPSHOT_PAGE_BYTES && at < entries.length - 1) continue;
-      yield entries.slice(start, at + 1);
-      start = at + 1;
-      bytes = 0;
-    }
+  return { pages: smallPagesOf(entries), position };
+}
+
+export function* smallPagesOf(entries: readonly KeyResponse[]): Generator<readonly KeyResponse[]> {
+  let start = 0;
+  let bytes = 0;
+  for (const [at, entry] of entries.entries()) {
+    bytes += entryMemoryBytes(entry);
+    if (bytes < SNAPSHOT_PAGE_BYTES && at < entries.length - 1) continue;
+    yield entries.slice(start, at + 1);
+    start = at + 1;
+    bytes = 0;
   }
-  return { pages: pages(), position };
 }
 
 /** A list has no size limit, and its pages may come from several datacenters. */
