@@ -1,5 +1,6 @@
 /** The spool of `epoxy export` gives what a snapshot in memory gives. */
 import assert from "node:assert/strict";
+import { fstatSync, readdirSync, readlinkSync } from "node:fs";
 import { test } from "node:test";
 import { createSnapshotSpool } from "../../cli/snapshot-spool.ts";
 import { importStage } from "./import-stage.ts";
@@ -55,6 +56,56 @@ test("a snapshot that starts again leaves nothing of its earlier pages", async (
   });
   assert.equal(entries.length, 1_500);
   assert.deepEqual(entries, (await client.snapshot()).entries);
+});
+
+test("large changed values come in small pages", async (t) => {
+  const { client, fill } = await importStage(t);
+  await fill({ z: "last" });
+  const value = "x".repeat(300_000);
+  const spool = createSnapshotSpool(0);
+  t.after(spool.close);
+  const snapshot = async ({ onPage }) => {
+    const taken = await client.snapshot({ onPage });
+    await onPage(
+      [..."abc"].map((key) => ({ key, value, version: 1 })),
+      false,
+    );
+    return taken;
+  };
+  const pages = [];
+  for await (const page of (await spool.read({ snapshot }, {})).pages)
+    pages.push(page.map(({ key }) => key));
+  assert.deepEqual(pages, [["a"], ["b"], ["c"], ["z"]]);
+});
+
+/** The spool's files have no name, so only this process's descriptors show them. */
+function openCopies() {
+  const isCopy = (fd: string) => {
+    try {
+      return /epoxy-copy-.* \(deleted\)$/.test(readlinkSync(`/proc/self/fd/${fd}`));
+    } catch {
+      return false; // The descriptor of the listing itself is closed by now.
+    }
+  };
+  return readdirSync("/proc/self/fd")
+    .filter(isCopy)
+    .map((fd) => fstatSync(Number(fd)))
+    .map(({ size, mode }) => ({ size, mode: mode & 0o777 }));
+}
+
+test("the private file holds only the latest scan, until the spool is closed", {
+  skip: process.platform !== "linux" && "it needs /proc",
+}, async (t) => {
+  const { client } = await filled(t);
+  const spool = createSnapshotSpool(0);
+  t.after(spool.close);
+  await spool.read(client, {});
+  const [first] = openCopies();
+  assert.equal(first.mode, 0o600);
+  await spool.read(client, {});
+  assert.deepEqual(openCopies(), [first]);
+  await spool.close();
+  assert.deepEqual(openCopies(), []);
 });
 
 test("a folder that cannot take the file is named", async (t) => {
