@@ -157,10 +157,11 @@ function testFreshClone(nodeVersion: string, npmVersion: string): void {
   });
 
   test("`npm test` passes", async (t) => {
+    const sinceMs = performance.now();
     const { code, output } = await start("npm", "test").ended;
     assert.equal(code, 0, output.slice(-20_000));
     const summary = output.trim().split("\n").at(-1);
-    t.diagnostic(summary);
+    t.diagnostic(`${summary}, in ${Math.round((performance.now() - sinceMs) / 1000)} s`);
     testsPassed += Number.parseInt(summary, 10);
     reportCounts({ tests: testsPassed });
   });
