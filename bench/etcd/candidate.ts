@@ -36,7 +36,10 @@ export type Candidate = {
    */
   takeTurn(leader: number, act: () => Promise<void>): Promise<void>;
   untilIdle(): Promise<void>;
-  run(workload: Workload, length: Length): Promise<Measured & Pick<Run, "cpuMs" | "activity">>;
+  run(
+    workload: Workload,
+    length: Length,
+  ): Promise<Measured & Pick<Run, "cpuMs" | "activity" | "peerBytes">>;
   /**
    * From now on the members reach each other through the relay. On one machine they do not, since
    * it would add to the latency.
@@ -213,6 +216,7 @@ async function measure(
   const pids = { ...cluster.pids(), generator: [generator.pid], relay: [relay.pid] };
   const readings: CpuMs[] = [];
   const activityBefore = await cluster.activity();
+  const bytesBefore = await relay.bytes();
   const measured = await generator.call(
     { ...load, readMode, readKeys, intervalMs, writersEach, holdMs, ordered },
     () => readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
@@ -225,6 +229,7 @@ async function measure(
   return {
     ...measured,
     activity,
+    peerBytes: (await relay.bytes()) - bytesBefore,
     cpuMs: Object.values(cpuMs).some(Number.isNaN) ? null : cpuMs,
   };
 }

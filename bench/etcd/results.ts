@@ -26,7 +26,7 @@ export type Run = Measured & {
   readonly cpuMs: CpuMs | null;
   /** Of the whole run with its ramp. null for etcd, and absent in older files. */
   readonly activity?: Activity | null;
-  /** What the members sent to each other. Only runs that count it have it. */
+  /** What the members sent to each other through the relay, also during the ramp. */
   readonly peerBytes?: number;
   /** In the part `disks`: the configured time of a sync, and the times of all members' syncs. */
   readonly syncs?: Latencies & { readonly configuredMs: number };

@@ -94,6 +94,8 @@ test("the comparison measures each ratio of the summary, and draws the charts", 
       (runs.find(({ workload }) => workload === "batch-bytes")?.peerBytes ?? 0) >=
         batchKeys * (16 + 64),
     );
+    const across = runs.find(({ round, workload }) => round === 0 && workload === "region-write-1");
+    assert.ok(across.peerBytes >= across.requests * (16 + 64));
   }
   assert.deepEqual(
     new Set(results.runs.map(({ leader }) => leader)),
