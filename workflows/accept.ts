@@ -122,12 +122,14 @@ function remove(desired: Desired, view: ClusterView, id: number): Outcome {
 }
 
 function replace(desired: Desired, view: ClusterView, id: number, by: JoiningReplica): Outcome {
-  const isMember = view.members.members.some((m) => m.id === id);
+  const member = view.members.members.find((m) => m.id === id);
   const target = desired.wanted.find((w) => w.id === id);
   if (target === undefined)
     throw new Refusal(
       "notFound",
-      `replica ${id} ${isMember ? "is leaving already" : "is not a member"}`,
+      member === undefined
+        ? `replica ${id} is not a member`
+        : `replica ${id} (${member.name}) is leaving already: wait for that change, or run \`epoxy members cancel\` first`,
     );
   const desiredId = `n${desired.nextTicket}`;
   const entry: Wanted = {

@@ -193,7 +193,7 @@ function checkMember(member: Health, survey: Survey): Finding[] {
   if (!member.reachable) {
     // The cause names the address that was tried, which for the console is the peer address.
     const start = "start its servers, or repair the connection to them";
-    const replace = `${takeover}epoxy members replace ${member.id} … (docs/operating/members.md, "Replace")`;
+    const replace = `${takeover}epoxy members replace ${member.id} … (docs/operating/recovery.md, "Lost region")`;
     const found = `${classifyDatacenter(member, members) === "down" ? `${member.name} is down: ` : ""}${member.problems.join("; ")}`;
     const evidence = members.some(({ hears }) => hears?.heard.includes(member.id))
       ? "its peers reach it"

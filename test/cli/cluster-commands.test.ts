@@ -277,7 +277,10 @@ describe("cluster commands", () => {
       stdout,
       /^datacenter 1 .*lost for good: epoxy --api URL members takeover .*, then epoxy members replace 1 … /m,
     );
-    assert.match(stdout, /^datacenter 3 .*lost for good: epoxy members replace 3 … /m);
+    assert.match(
+      stdout,
+      /^datacenter 3 .*lost for good: epoxy members replace 3 … .*"Lost region"/m,
+    );
   });
 
   test("without a quorum doctor advises no change of members, which would be refused, and status says what is known", async (t) => {

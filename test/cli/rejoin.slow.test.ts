@@ -129,7 +129,7 @@ test("rejoin changes nothing unless the datacenter runs with an empty store and 
   await closePeerPort(1);
   assert.match(
     await rejoin("dc-1"),
-    /^4 .*dc-1 does not respond at .* Start it with an empty store/,
+    /^4 .*dc-1 does not respond at .* It must run with this cluster's secrets, on an empty store/,
   );
   assert.deepEqual(requests, []);
 });

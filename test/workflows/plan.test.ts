@@ -346,6 +346,14 @@ describe("refused requests", () => {
     );
   });
 
+  test("a second replacement of a member is refused with its name and the remedy", () => {
+    const { desired } = accept(settled(now), now, 7, "replaceReplica", { id: 2, by: url(4) });
+    assert.throws(
+      () => accept(desired, now, 7, "replaceReplica", { id: 2, by: url(5) }),
+      /replica 2 \(dc-2\) is leaving already: .* `epoxy members cancel`/,
+    );
+  });
+
   test("a replacement may have the name and address of the one it replaces", () => {
     const { desired } = accept(settled(now), now, 7, "replaceReplica", { id: 2, by: url(2) });
     assert.deepEqual(desired.after, [{ id: 2, tickets: ["n1"] }]);

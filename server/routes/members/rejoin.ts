@@ -125,7 +125,7 @@ async function candidateOf(
   if (surveyed.candidate === null)
     throw new EpoxyError(
       "notReady",
-      `nothing was changed: ${member.name} ${surveyed.failure}. Start it with an empty store`,
+      `nothing was changed: ${member.name} ${surveyed.failure}. It must run with this cluster's secrets, on an empty store`,
     );
   const mismatch = mismatchOf(member, surveyed.candidate, deps.datacenter.cluster);
   if (mismatch !== null) throw new EpoxyError("badRequest", `nothing was changed: ${mismatch}`);
