@@ -47,8 +47,6 @@ export type Candidate = {
   useRelay(): Promise<void>;
   /** Turns the delays on until the turn ends. */
   delay(regions: readonly Region[]): Promise<void>;
-  /** The bytes that have passed the relay, once the cluster is idle. */
-  peerBytes(): Promise<number>;
   /**
    * Injects a fault at a member under load. Resolves when it is repaired, and `leader` leads again
    * if the store has a leader.
@@ -140,7 +138,12 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
     async run(workload, length) {
       const generator = generators[workload.generator];
       if (generator === null) throw new RangeError("the Node service was not started");
-      return measure({ cluster, relay, generator }, workload, length);
+      const bytesBefore = await relay.bytes();
+      const measured = await measure({ cluster, relay, generator }, workload, length);
+      if (!isRelayed) return measured;
+      // A member outside the quorum may still be receiving much of a short run.
+      if ("count" in length) await untilIdle(cluster, idleTimeoutMs);
+      return { ...measured, peerBytes: (await relay.bytes()) - bytesBefore };
     },
     async useRelay() {
       if (isRelayed) return;
@@ -149,10 +152,6 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
       isRelayed = true;
     },
     delay: relay.setDelays,
-    async peerBytes() {
-      await untilIdle(cluster, idleTimeoutMs);
-      return relay.bytes();
-    },
     async lose(member, leader, fault, timing) {
       const { store, endpoints } = cluster;
       const events = new EventEmitter();
@@ -216,7 +215,6 @@ async function measure(
   const pids = { ...cluster.pids(), generator: [generator.pid], relay: [relay.pid] };
   const readings: CpuMs[] = [];
   const activityBefore = await cluster.activity();
-  const bytesBefore = await relay.bytes();
   const measured = await generator.call(
     { ...load, readMode, readKeys, intervalMs, writersEach, holdMs, ordered },
     () => readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
@@ -229,7 +227,6 @@ async function measure(
   return {
     ...measured,
     activity,
-    peerBytes: (await relay.bytes()) - bytesBefore,
     cpuMs: Object.values(cpuMs).some(Number.isNaN) ? null : cpuMs,
   };
 }

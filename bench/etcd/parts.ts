@@ -102,15 +102,10 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
       await candidate.useRelay();
-      let before = await candidate.peerBytes();
-      for (let round = 0; round < pairs; round++) {
-        const counted = await run(sitting, turnOf(candidate, round), countedBatches, {
-          count: Math.ceil(countedBatchesPerSecond * seconds),
-        });
-        const after = await candidate.peerBytes();
-        sitting.record({ ...counted, peerBytes: after - before });
-        before = after;
-      }
+      await candidate.untilIdle();
+      const length = { count: Math.ceil(countedBatchesPerSecond * seconds) };
+      for (let round = 0; round < pairs; round++)
+        sitting.record(await run(sitting, turnOf(candidate, round), countedBatches, length));
     });
   }
 }
