@@ -35,7 +35,7 @@ function tookMs({ startNs, endNs }: Operation): number {
   return Number(endNs ?? startNs) / 1e6 - Number(startNs) / 1e6;
 }
 
-export function longestWriteMs(operations: readonly Operation[]): number {
+function longestWriteMs(operations: readonly Operation[]): number {
   return operations.filter(isWrite).reduce((most, each) => Math.max(most, tookMs(each)), 0);
 }
 
@@ -69,12 +69,13 @@ export function pauseAllowedMs(roundTrip: number): number {
 /**
  * Records and checks the longest write outage since `startNs`.
  * @param roundTrip measured beforehand, in milliseconds
+ * @returns the outage in milliseconds
  */
 export async function checkPause(
   run: Run,
   name: string,
   { startNs, roundTrip }: { readonly startNs: bigint; readonly roundTrip: number },
-): Promise<void> {
+): Promise<number> {
   // Wait for the requests in flight, because an ongoing outage cannot be measured yet.
   await run.load.drain();
   const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
@@ -92,4 +93,5 @@ export async function checkPause(
   run.most(`${name}: longest time without a write, ms`, pauseMs);
   if (pauseMs > allowedMs)
     run.violation(`${name}: no write succeeded for ${pauseMs} ms, where ${allowedMs} are allowed`);
+  return pauseMs;
 }

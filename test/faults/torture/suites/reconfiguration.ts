@@ -13,14 +13,7 @@ import {
   requestVote,
   untilVotes,
 } from "../members.ts";
-import {
-  checkPause,
-  longestPauseMs,
-  longestWriteMs,
-  pauseAllowedMs,
-  roundTripMs,
-  serving,
-} from "../serving.ts";
+import { checkPause, longestPauseMs, roundTripMs, serving } from "../serving.ts";
 
 type Change = {
   readonly method: "POST" | "PUT" | "DELETE";
@@ -158,15 +151,15 @@ async function pauseOverDistance(run: Run): Promise<void> {
   await sleepOfLoad(run, 200);
   const pauses: number[] = [];
   for (let i = 0; i < run.param("changes"); i++) {
+    const roundTrip = await roundTripMs(run);
     const startNs = process.hrtime.bigint();
     await run.fault(i % 2 === 0 ? "vote taken" : "vote given", [4], async () => {
       await requestVote(run, joining, i % 2 === 1);
       await untilVotes(run, joining, i % 2 === 1);
     });
     await sleepOfLoad(run, 50);
+    pauses.push(await checkPause(run, "change of voters", { startNs, roundTrip }));
     const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
-    pauses.push(longestPauseMs(during, startNs));
-    run.most("longest write, ms", Math.round(longestWriteMs(during)));
     for (const at of [1, 2, 3]) {
       const own = during.filter(({ client }) => `${client}`.startsWith(`dc-${at}.`));
       run.most(
@@ -175,17 +168,12 @@ async function pauseOverDistance(run: Run): Promise<void> {
       );
     }
   }
-  const roundTrip = Math.max(2 * oneWayMs, await roundTripMs(run));
   cluster.links.heal();
   pauses.sort((a, b) => a - b);
-  const longest = Math.round(pauses.at(-1) ?? 0);
-  run.most("round trip, ms", Math.round(roundTrip));
   run.most(
     "longest time without a write, the middle of the changes, ms",
-    Math.round(pauses[Math.floor(pauses.length / 2)] ?? 0),
+    pauses[Math.floor(pauses.length / 2)] ?? 0,
   );
-  run.most("longest time without a write, ms", longest);
-  if (longest > pauseAllowedMs(roundTrip)) run.violation(`no write succeeded for ${longest} ms`);
 }
 
 type Expected = {
