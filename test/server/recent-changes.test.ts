@@ -97,3 +97,18 @@ test("watchers that start anywhere get each change of two servers once, in the s
     assert.deepEqual(got.keys, keys.filter(filter.matches), `${filter.prefix} from ${from}`);
   }
 });
+
+test("a server that closes wakes its idle watchers, and stops polling", async (t) => {
+  const cluster = await formed(t, { datacenters: 1 });
+  const { replica, store } = cluster.process(1);
+  const changes = t.mock.fn(store.changes);
+  const deps = { replica, store: { ...store, changes }, clock, limits: cluster.limits };
+  const recent = createRecentChanges(deps);
+  const waiting = recent.after(await store.lastChange(), under("idle/"));
+  await clock.sleep(10);
+  const [closedMs, polls] = [clock.monotonicMs(), changes.mock.callCount()];
+  recent.wakeAll();
+  assert.deepEqual([await waiting, clock.monotonicMs()], [[], closedMs]);
+  await clock.sleep(1_000);
+  assert.equal(changes.mock.callCount(), polls + 1);
+});
