@@ -1,8 +1,8 @@
 /**
  * No process's memory grows with finished work. The same servers, gateways and clients go through
  * rounds of the workload, and after each one and an idle time, no collection may be larger than
- * after the round before. The record cache is bounded by design. It is made small, so that each
- * round fills it.
+ * after the round before. The record cache and the lists of contended keys are bounded by design.
+ * They are made small, so that each round fills them.
  */
 import type { SimDatacenter } from "../../../../sim/datacenter.ts";
 import { tune } from "../../../../sim/tuning.ts";
@@ -19,6 +19,8 @@ const WORK_MS = 3_000;
 /** Longer than any request, and than a scan of the leases. */
 const IDLE_MS = 35_000;
 const CACHE_ENTRIES = 100;
+/** An idle server keeps those of its last conflicts, whose number may rise by chance. */
+const CONTENDED_KEYS = 3;
 
 export async function runMemorySeed(
   seed: number,
@@ -39,6 +41,7 @@ export async function runMemorySeed(
   world.limits.progressEveryMs = 1_000;
   // Still longer than a put.
   world.limits.unusedLeaseMs = 15_000;
+  world.limits.contendedKeysMax = CONTENDED_KEYS;
   const census = createCensus();
   // The tally grows with each new kind of outcome, so it is filled only after the last census.
   const counted: string[] = [];
