@@ -8,7 +8,7 @@ import type {
 import { checkHistory } from "../../../../sim/checker/check-history.ts";
 import type { Command, Operation, Result } from "../../../../sim/checker/history.ts";
 import type { Stack } from "../stack.ts";
-import { type Actor, attempt, insist, shortTimeout, type Work } from "./work.ts";
+import { type Actor, attempt, insist, shortTimeout, type Work, writesOf } from "./work.ts";
 
 const KINDS = {
   get: 20,
@@ -45,9 +45,13 @@ export const history: Actor = async (work) => {
   return async (client) => {
     for (const key of [...REGISTERS, ...COUNTERS])
       await insist(stack, () => recorder.get(client, `${prefix}${key}`));
-    // A restore and a long-lived cluster start versions anywhere, but these keys are new.
+    // The checker counts versions from 1.
+    const operations: Operation[] = JSON.parse(
+      JSON.stringify(recorder.operations),
+      (name, value) => (name === "version" ? writesOf(value) : value),
+    );
     stack.count(
-      `history: ${checkLinearizable(stack, recorder.operations, { versions: !stack.purgesTombstones })}`,
+      `history: ${checkLinearizable(stack, operations, { versions: !stack.purgesTombstones })}`,
     );
   };
 };

@@ -2,7 +2,7 @@
  * Bursts of multiplexed writes, many of them aborted. Each has a key of its own, so the store shows
  * whether its outcome was true.
  */
-import { type Actor, attempt, listing, shortTimeout } from "./work.ts";
+import { type Actor, attempt, listing, shortTimeout, writesOf } from "./work.ts";
 
 export const outcomes: Actor = async (work) => {
   const { stack, rng, prefix } = work;
@@ -26,7 +26,8 @@ export const outcomes: Actor = async (work) => {
     for (const [key, status] of statuses) {
       // With purging, versions start above the floor, so only the value of a counter shows a second
       // application.
-      const times = Number(stored.get(key)?.[stack.purgesTombstones ? "value" : "version"] ?? 0);
+      const { value = "0", version = 0 } = stored.get(key) ?? {};
+      const times = stack.purgesTombstones ? Number(value) : writesOf(version);
       stack.count(`burst: ${status}`);
       if (status === "fail" && times > 0)
         stack.violation(`the write of ${key} ended with NothingHappened, and was applied`);

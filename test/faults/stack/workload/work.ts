@@ -5,6 +5,7 @@ import {
   NothingHappened,
   RequestError,
 } from "../../../../epoxy-client/src/client.ts";
+import { RESTORE_BUMP } from "../../../../protocol/tokens.ts";
 import type { Rng } from "../../../../sim/random.ts";
 import type { Stack } from "../stack.ts";
 
@@ -105,4 +106,12 @@ export function listing(stack: Stack, client: Client, prefix: string): Promise<L
     for await (const { key, ...entry } of client.listAll({ prefix })) found.set(key, entry);
     return found;
   });
+}
+
+/**
+ * How often a key of this round was written, while no tombstone is purged. Each restore raises the
+ * version at which new keys start.
+ */
+export function writesOf(version: number): number {
+  return version % RESTORE_BUMP;
 }
