@@ -55,10 +55,15 @@ async function outlastBound(
   } as const;
   const { instance } = await insist(stack, () => client.propose([command]));
   const { epoch } = await storage.stateOf(survivors[0]);
-  for (let failures = 0; (await storage.stateOf(survivors[0])).epoch <= epoch; ) {
+  // Each survivor has its own bound, and the lowest one ends the epoch (TRUNCATION 2).
+  const isBeyondBounds = async (bytes: number) =>
+    (await storage.stateOf(survivors[0])).epoch > epoch &&
+    (await Promise.all(survivors.map(storage.stateOf))).every((each) => bytes > each.logBoundBytes);
+  for (let failures = 0, bytes = 0; !(await isBeyondBounds(bytes)); ) {
     const writes = await Promise.all([1, 2, 3, 4].map(() => attempt(client.propose([command]))));
     for (const write of writes) {
-      if (write.status !== "ok" && (write.error.code === "storageFull" || ++failures > 32))
+      if (write.status === "ok") bytes += storage.fillerBytes;
+      else if (write.error.code === "storageFull" || ++failures > 32)
         throw new Error(`the survivors of an outage do not accept writes: ${write.error.message}`);
     }
     if (storage.fillerPauseMs !== undefined) await stack.runtime.sleep(storage.fillerPauseMs);

@@ -39,7 +39,11 @@ export type Storage = {
    * The epoch is 0 during a snapshot transfer. A learner is ready if it serves reads. Rejects while
    * the server is down.
    */
-  stateOf(datacenter: number): Promise<{ readonly epoch: number; readonly isReady: boolean }>;
+  stateOf(datacenter: number): Promise<{
+    readonly epoch: number;
+    readonly isReady: boolean;
+    readonly logBoundBytes: number;
+  }>;
   hasPruned(datacenter: number, instance: string): Promise<boolean>;
 };
 

@@ -66,6 +66,7 @@ export function createStorage(cluster: TortureCluster): Storage {
       return {
         epoch: Number(/^epoxy_epoch (\d+)$/m.exec(text)?.[1]),
         isReady: await servesReads(cluster.api(datacenter)),
+        logBoundBytes: Number(/^epoxy_log_bound_bytes (\d+)$/m.exec(text)?.[1] ?? 0),
       };
     },
     hasPruned: async (datacenter, instance) =>

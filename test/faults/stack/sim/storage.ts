@@ -59,7 +59,11 @@ export function createStorage(world: World, cluster: () => Cluster): Storage {
       const report = running(at(datacenter))[0]?.replica.report();
       if (report?.self == null) throw new Error(`dc-${datacenter} has not started`);
       const problems = report.learnerProblems ?? report.problems;
-      return { epoch: report.epoch, isReady: problems.length === 0 };
+      return {
+        epoch: report.epoch,
+        isReady: problems.length === 0,
+        logBoundBytes: report.log.boundBytes ?? 0,
+      };
     },
     hasPruned: async (datacenter, instance) =>
       !at(datacenter).disk.records.has(recordName("instance", instance)),
