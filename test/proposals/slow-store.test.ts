@@ -101,6 +101,17 @@ for (const [what, rate, hot] of [
     assert.ok(slow.waitMsMax < cluster.limits.quorumLostMs && slow.waitingMax < 150, figures);
   });
 
+test("57: a store that needs 200 ms for each commit prunes as fast as it accepts instances", async (t) => {
+  const { cluster, slow } = await withSlowVoter(t, { keepDecidedMs: 1_000 });
+  slow.costMs = () => 200;
+  for (let i = 0; i < 800; i++, await virtualClock.sleep(20))
+    void codeOf(cluster.propose(1, set(`k${i}`, "x")));
+  const names = [...cluster.datacenter(3).disk.records.keys()];
+  const count = (prefix: string) => names.filter((name) => name.startsWith(prefix)).length;
+  assert.ok(count("v:") > 700, `it has executed ${count("v:")} writes`);
+  assert.ok(count("i:") < 400, `it keeps ${count("i:")} instances`);
+});
+
 test("79c: a slow voter sends its clients elsewhere, and catches up when the load ends", async (t) => {
   const { cluster, slow } = await withSlowVoter(t, { backlogMax: 50 });
   slow.costMs = keysPerSecond(400);
