@@ -2,6 +2,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 
 const LIST = "server/changes/snapshot-list.ts";
 const READERS = "sim/stack-readers.slow: whole transactions";
+const MOVES = "sim/stack-readers.slow: moves between the pages";
 const BACKUPS = "sim/stack-readers.slow: one key at a time";
 const ORDER = "sim/stack-readers.slow: follow each other";
 const WRITERS = "sim/stack-readers.slow: imports prune";
@@ -24,7 +25,7 @@ export const stack: readonly Mutant[] = [
     "epoxy-client/src/watch/snapshot.ts",
     "merged.delete(name)",
     "continue",
-    READERS,
+    MOVES,
   ),
   mutant(
     "campaign: a default list is local",

@@ -57,6 +57,11 @@ test("snapshots, watches, caches and backups have whole transactions, and consec
     ...["transfer: ok", "move of a key: ok", "consecutive write", "snapshot: later page"],
   ]));
 
+test("a snapshot has a key once, although it moves between the pages", (t) =>
+  run(t, ["transfers", "snapshots"], 40_000, ["move of a key: ok", "snapshot: later page"], {
+    slowdown: 0.01,
+  }));
+
 test("readers keep the order of writes that follow each other closely", (t) =>
   run(t, ["transfers", "snapshots", "caches"], 8_000, ["consecutive write"], { storeMs: 0 }));
 
@@ -78,8 +83,9 @@ test("watchers get every change or a gap while each datacenter in turn is partit
   }));
 
 test("a backup that reads one key at a time is consistent", (t) =>
-  run(t, ["transfers", "backups"], 10_000, ["state checked: a backup", "transfer: ok"], {
+  run(t, ["transfers", "backups"], 40_000, ["state checked: a backup", "transfer: ok"], {
     limits: { pageBytesMax: 1 },
+    slowdown: 0.01,
   }));
 
 test("imports prune, rollbacks restore, and writes are audited", (t) =>
