@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { lowestKept } from "../../proposals/sync/prune.ts";
 import { instanceId, instanceName } from "../../protocol/ids.ts";
+import { defaultLimits } from "../../protocol/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set } from "../support/virtual-cluster.ts";
 
@@ -61,4 +63,19 @@ test("the metric counts each deleted instance once, with gaps in the log and two
   assert.ok(kept >= WRITES - 3);
   await virtualClock.sleep(2 * KEEP_MS);
   assert.deepEqual([totals.dropped, await countKept(store)], [kept, 0]);
+});
+
+test("the search for the start of the log finds a lone record in few reads, and loads few records", async () => {
+  const hasRecord = (slot: number) => slot === 9_003 || (slot > 20_000 && slot <= 22_000);
+  const totals = { reads: 0, loadedMax: 0 };
+  const read = async (_kind, ids) => {
+    const records = ids.map((id) => (hasRecord(Number(id.split(".")[1])) ? {} : null));
+    totals.reads++;
+    totals.loadedMax = Math.max(totals.loadedMax, records.filter(Boolean).length);
+    return records;
+  };
+  const gaps = [{ replica: 1, from: 10_000, to: 19_000 }];
+  const lowest = await lowestKept({ limits: defaultLimits, store: { read } }, 1, 22_000, gaps);
+  assert.ok(lowest < 9_003 && lowest >= 9_003 - 256, `${lowest}`);
+  assert.ok(totals.reads < 70 && totals.loadedMax <= 16, JSON.stringify(totals));
 });
