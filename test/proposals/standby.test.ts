@@ -121,7 +121,7 @@ for (const isFull of [false, true])
   });
 
 test("78b: after a takeover, a server deletes at once, and skips what the other has pruned", async (t) => {
-  const limits = { pruneGapMax: 32 };
+  const limits = { pruneGapMax: 32, prunePage: 4 };
   const { servers, writeFor, isKept } = await withServers(t, { limits });
   const [active, standby] = servers;
   // Both prune while the cluster is idle, so the standby has cursors.
