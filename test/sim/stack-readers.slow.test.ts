@@ -50,7 +50,7 @@ async function run(
 }
 
 test("snapshots, watches, caches and backups have whole transactions, and consecutive writes in order", (t) =>
-  run(t, ["transfers", "snapshots", "caches", "backups"], 25_000, [
+  run(t, ["transfers", "snapshots", "caches", "backups"], 75_000, [
     ...["a snapshot", "a watch after a snapshot", "a cache", "a backup"].map(
       (reader) => `state checked: ${reader}`,
     ),
