@@ -71,8 +71,8 @@ export type Cache = {
   set(kind: RecordKind, id: string, entry: CacheEntry, before?: CacheEntry | null): void;
   /** Removes this entry, but not one that has replaced it since. */
   drop(kind: RecordKind, id: string, entry: CacheEntry): void;
-  /** Removes the entry of this record if it is confirmed. */
-  evict(kind: RecordKind, id: string): void;
+  /** Returns the entry of this record, and removes it if it is confirmed. */
+  evict(kind: RecordKind, id: string): CacheEntry | undefined;
   /** Removes all confirmed entries. */
   dropConfirmed(): void;
   count(): number;
@@ -197,6 +197,7 @@ export function createCache({
       const entry = getFrom(young.entries, kind, id) ?? getFrom(old.entries, kind, id);
       if (entry?.confirmed === true)
         remove(entry.generation === young.number ? young : old, kind, id, entry);
+      return entry;
     },
     dropConfirmed() {
       young = next(old, young);

@@ -5,7 +5,7 @@
 
 import { LostRecord, type ReadOptions, type ScanStore } from "../proposals/ports.ts";
 import type { RecordKind, Records } from "../protocol/types.ts";
-import type { Backend, BackendReads } from "./backend.ts";
+import { type Backend, type BackendReads, SHORT_BYTES } from "./backend.ts";
 import type { Cache } from "./cache.ts";
 import { createChangeStream, type StreamPorts } from "./change-stream.ts";
 import { recordName } from "./keys.ts";
@@ -58,9 +58,9 @@ export function createStoreReads(
         return (isView ? codec.view(at, bytes) : decodeShared(at, bytes).record) as Records[K];
       });
     },
-    async readShort<K extends RecordKind>(kind: K, ids: readonly string[]) {
+    async readShort<K extends RecordKind>(kind: K, ids: readonly string[], shorter = SHORT_BYTES) {
       const names = ids.map((id) => recordName(kind, id));
-      const found = await backend.readShort(names);
+      const found = await backend.readShort(names, shorter);
       return found.map((bytes, i) =>
         bytes === null
           ? null

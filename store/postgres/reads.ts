@@ -3,7 +3,7 @@
 import type { TombstoneIndex } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
-import { type Backend, type BackendReads, type MemberRange, SHORT_BYTES } from "../backend.ts";
+import type { Backend, BackendReads, MemberRange } from "../backend.ts";
 import { afterPrefix, stateName, VALUE_PREFIX } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { TAG_BYTES } from "../record-codec.ts";
@@ -56,8 +56,8 @@ export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendRe
       const { found } = await readRecords(read, names, ANY_SIZE);
       return names.map((name) => found.get(name) ?? null);
     }),
-    async readShort(names) {
-      const { found } = await readRecords(read, names, SHORT_BYTES);
+    async readShort(names, shorter) {
+      const { found } = await readRecords(read, names, shorter);
       return names
         .map((name) => found.get(name) ?? null)
         .map((bytes) => (bytes?.length === TAG_BYTES ? null : bytes));

@@ -7,7 +7,7 @@ import { CorruptRecord } from "../../proposals/ports.ts";
 import { redisTombstoneBytes } from "../../proposals/tombstones/size.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { Key } from "../../protocol/types.ts";
-import type { Backend, MemberRange } from "../backend.ts";
+import { type Backend, type MemberRange, SHORT_BYTES } from "../backend.ts";
 import { isTombstone } from "../derive.ts";
 import { recordName, SETS, TOMBSTONE_PREFIX, VALUE_PREFIX, VALUES_END } from "../keys.ts";
 import type { RecordCodec } from "../record-codec.ts";
@@ -69,7 +69,7 @@ export function createNameIndex(
 async function prepareStep(parts: Parts, from: string, count: number): Promise<string[]> {
   const names = await listNames(parts, count, mainRange({ ...ALL_VALUES, from }), null);
   const records = names.map((name) => recordName("value", name.slice(1)));
-  const tombstones = (await parts.readShort(records)).flatMap((bytes, i) => {
+  const tombstones = (await parts.readShort(records, SHORT_BYTES)).flatMap((bytes, i) => {
     const tag = bytes === null ? null : tagOfTombstone(parts.codec, records[i] as string, bytes);
     return tag === null ? [] : [names[i] as string, tag];
   });

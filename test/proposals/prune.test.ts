@@ -15,7 +15,7 @@ const countKept = async (store) =>
 /**
  * One datacenter whose log is executed, and not yet deleted. `totals` counts over all its servers.
  */
-async function withLog(t, { servers = 1, gaps = [] } = {}) {
+async function withLog(t, { servers = 1, gaps = [], wrap = (store) => store } = {}) {
   const totals = { dropped: 0, read: 0 };
   const cluster = await formed(t, {
     datacenters: 1,
@@ -37,9 +37,16 @@ async function withLog(t, { servers = 1, gaps = [] } = {}) {
       if (kind === "instance") totals.read += ids.length;
       return store.read(kind, ids);
     },
+    readShort(kind, ids, bytes) {
+      if (kind === "instance") totals.read += ids.length;
+      return store.readShort(kind, ids, bytes);
+    },
   });
   for (let i = 0; i < servers; i++) {
-    await cluster.start(1, { store: counting, meter: { count, observe() {} } });
+    await cluster.start(1, {
+      store: (store) => wrap(counting(store)),
+      meter: { count, observe() {} },
+    });
     await virtualClock.sleep(2_000);
   }
   return { store: cluster.process(1).store, totals };
@@ -65,17 +72,56 @@ test("the metric counts each deleted instance once, with gaps in the log and two
   assert.deepEqual([totals.dropped, await countKept(store)], [kept, 0]);
 });
 
-test("the search for the start of the log finds a lone record in few reads, and loads few records", async () => {
-  const hasRecord = (slot: number) => slot === 9_003 || (slot > 20_000 && slot <= 22_000);
-  const totals = { reads: 0, loadedMax: 0 };
-  const read = async (_kind, ids) => {
-    const records = ids.map((id) => (hasRecord(Number(id.split(".")[1])) ? {} : null));
-    totals.reads++;
-    totals.loadedMax = Math.max(totals.loadedMax, records.filter(Boolean).length);
+test("the search for the start of the log finds a lone record in few reads, and loads few records", async (t) => {
+  const { store } = await withLog(t);
+  const [record] = await store.read("instance", [names[0]]);
+  await store.transact((tx) => {
+    for (const slot of [9_003, ...Array.from({ length: 2_000 }, (_, i) => 20_001 + i)]) {
+      const id = instanceId(1, slot);
+      tx.put({ kind: "instance", id: instanceName(id), record: { ...record, id } });
+    }
+  });
+  const loaded: number[] = [];
+  const read = async (kind, ids) => {
+    const records = await store.read(kind, ids);
+    loaded.push(records.filter(Boolean).length);
     return records;
   };
   const gaps = [{ replica: 1, from: 10_000, to: 19_000 }];
   const lowest = await lowestKept({ limits: defaultLimits, store: { read } }, 1, 22_000, gaps);
   assert.ok(lowest < 9_003 && lowest >= 9_003 - 256, `${lowest}`);
-  assert.ok(totals.reads < 70 && totals.loadedMax <= 16, JSON.stringify(totals));
+  assert.ok(loaded.length < 70 && Math.max(...loaded) <= 16, `${loaded}`);
+});
+
+test("with a second for each read, a restarted server prunes its log without a read for each page", async (t) => {
+  const slowly =
+    (read) =>
+    async (kind, ...rest) => {
+      if (kind === "instance") await virtualClock.sleep(1_000);
+      return read(kind, ...rest);
+    };
+  const reads = ["read", "readCached", "readShort"];
+  const { store } = await withLog(t, {
+    wrap: (store) => ({
+      ...store,
+      ...Object.fromEntries(reads.map((name) => [name, slowly(store[name])])),
+    }),
+  });
+  await virtualClock.sleep(2 * KEEP_MS);
+  assert.equal(await countKept(store), 0);
+});
+
+test("after a restart, the idle indexes of long and short instances are deleted", async (t) => {
+  const cluster = await formed(t, { datacenters: 1, limits: { pruneEveryMs: 600_000 } });
+  for (let i = 0; i < 40; i++)
+    await cluster.propose(1, set(`key-${i}`, "x".repeat(i % 3 === 0 ? 20_000 : 1)));
+  await virtualClock.sleep(2_000);
+  await cluster.process(1).stop();
+  const countIndexes = () =>
+    [...cluster.datacenter(1).disk.records.keys()].filter((name) => /^x:.*key-/.test(name)).length;
+  assert.equal(countIndexes(), 40);
+  cluster.limits.pruneEveryMs = 500;
+  await cluster.start(1);
+  await virtualClock.sleep(2_000);
+  assert.equal(countIndexes(), 0);
 });

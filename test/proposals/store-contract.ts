@@ -67,6 +67,9 @@ function transactionTests(check: CheckFn): void {
       ]);
       assert.deepEqual([first, large, text(small?.value), absent], [deleted, null, "v", null]);
       assert.deepEqual(await store.readShort("value", []), []);
+      const larger = (bytes) => store.readShort("value", ["large"], bytes);
+      assert.deepEqual(await larger(2 ** 20), [null]);
+      assert.equal((await larger(2 ** 20 + 100))[0].value.length, 2 ** 20);
     },
   );
 
