@@ -2,7 +2,7 @@ import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId, InstanceRecord } from "../../protocol/types.ts";
 import type { Context } from "./context.ts";
 
-/** Hundreds of instances below this size may be read at once. */
+/** Many instances below this size may be read at once. */
 const SHORT_INSTANCE_BYTES = 16 * 1024;
 
 /**

@@ -1,8 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { lowestKept } from "../../proposals/sync/prune.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceId, instanceName } from "../../protocol/ids.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
+import { memoryBackend } from "../../store/memory.ts";
+import { createChecksumCodec } from "../../store/record-codec.ts";
+import { createStore } from "../../store/transaction.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set } from "../support/virtual-cluster.ts";
 
@@ -44,7 +48,7 @@ async function withLog(t, { servers = 1, gaps = [], wrap = (store) => store } = 
   });
   for (let i = 0; i < servers; i++) {
     await cluster.start(1, {
-      store: (store) => wrap(counting(store)),
+      store: (store) => wrap(counting(store), cluster),
       meter: { count, observe() {} },
     });
     await virtualClock.sleep(2_000);
@@ -124,4 +128,49 @@ test("after a restart, the idle indexes of long and short instances are deleted"
   await cluster.start(1);
   await virtualClock.sleep(2_000);
   assert.equal(countIndexes(), 0);
+});
+
+test("a late pass deletes at most 128 records at once, and keeps its place if that fails", async (t) => {
+  const sizes: number[] = [];
+  const wrap = (_store, { limits, formats, datacenter }) => {
+    const { disk } = datacenter(1);
+    const backend = memoryBackend(disk, { processId: "slow" });
+    const commit = async (batch) => {
+      const drops = batch.transactions.flatMap(({ drops }) => drops);
+      const count = drops.filter((name) => name.startsWith("i:")).length;
+      if (count > 0) await virtualClock.sleep(200);
+      sizes.push(count);
+      if (count > 64) throw new EpoxyError("notReady", "the store has not responded");
+      return backend.commit(batch);
+    };
+    const codec = createChecksumCodec({ limits, formats });
+    return createStore({ ...backend, commit }, { limits, codec, counter: disk.counter });
+  };
+  const { store } = await withLog(t, { wrap });
+  await virtualClock.sleep(2 * KEEP_MS);
+  assert.equal(Math.max(...sizes), 128);
+  assert.equal(await countKept(store), 0);
+});
+
+test("a server stops promptly while it deletes many indexes from a slow store", async (t) => {
+  const cluster = await formed(t, { datacenters: 1, limits: { pruneEveryMs: 600_000 } });
+  for (let i = 0; i < 150; i++)
+    await cluster.replica(1).propose({
+      commands: Array.from({ length: 100 }, (_, k) => set(`${i}/${k}`, "x")),
+      idempotencyKey: null,
+      timeoutMs: 10_000,
+    });
+  await virtualClock.sleep(2_000);
+  await cluster.process(1).stop();
+  const { disk, hooks } = cluster.datacenter(1);
+  const before = disk.records.size;
+  cluster.limits.pruneEveryMs = 500;
+  hooks.latency = () => virtualClock.sleep(100);
+  const server = await cluster.start(1);
+  for (let i = 0; disk.records.size > before - 2_000; i++, await virtualClock.sleep(50))
+    assert.ok(i < 1_000, "nothing is pruned");
+  const startMs = virtualClock.monotonicMs();
+  await server.stop();
+  const tookMs = virtualClock.monotonicMs() - startMs;
+  assert.ok(tookMs < 2_000, `${tookMs} ms`);
 });
