@@ -53,7 +53,6 @@ test("the stored results still print", () => {
     machine: ["One machine", "Cold"],
     contention: ["A contended lock"],
     "three-regions": ["Three regions", "Epoxy's servers"],
-    "five-regions": ["Five regions"],
     faults: ["A fault"],
     locks: ["Locks in three regions"],
     disks: ["Slower disks"],
