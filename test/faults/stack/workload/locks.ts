@@ -62,7 +62,8 @@ export function brokenLocks(holdings: Holdings): Actor {
       const how = rng.pick(["revoke", "delete", "overwrite"] as const);
       if ((await attempt(breakLock(operator, name, how))).status === "ok") {
         const next = how === "overwrite" ? null : await elect(operator, "second");
-        if (await staysUnaware(work, holder, name, () => held.signal.aborted && !held.isValid()))
+        const hasNoticed = () => held.signal.aborted && !held.isValid();
+        if (await staysUnaware(work, () => holder.get(name), hasNoticed))
           stack.violation(
             `the holder of ${name} was not notified of the ${how}, though it is connected`,
           );
@@ -115,9 +116,12 @@ export const handovers: Actor = async (work) => {
     });
     if (leader !== null) await work.rest(3_000);
     const hasResigned = leader !== null && (await attempt(leader.lease.revoke())).status === "ok";
-    if (hasResigned && (await staysUnaware(work, client, name, () => isOver)))
+    // A standby must write. Slow stores can serve reads promptly while each grant outlasts its TTL.
+    const probe = () =>
+      Promise.all([client.get(name), client.put(`${work.prefix}probe`, "")]).then(([read]) => read);
+    if (hasResigned && (await staysUnaware(work, probe, () => isOver)))
       stack.violation(
-        `a standby still waits for ${name} long after its leader resigned, though its client reads the key`,
+        `a standby still waits for ${name} long after its leader resigned, though its client reads and writes`,
       );
     const won = await waiting;
     if (won.status !== "ok" && !work.stopped.aborted)
@@ -152,8 +156,7 @@ async function checkObserver(
     if (
       await staysUnaware(
         work,
-        client,
-        `${work.prefix}absent`,
+        () => client.get(`${work.prefix}absent`),
         () => seen.changes > before.changes || work.stopped.aborted,
       )
     )
@@ -169,8 +172,7 @@ async function checkObserver(
  */
 async function staysUnaware(
   { stack }: Work,
-  client: Client,
-  key: string,
+  probe: () => ReturnType<Client["get"]>,
   hasNoticed: () => boolean,
 ): Promise<boolean> {
   const { runtime } = stack;
@@ -178,7 +180,7 @@ async function staysUnaware(
     for (let i = 0; i < 10 && !hasNoticed(); i++) await runtime.sleep(100);
     if (hasNoticed()) return false;
     const startMs = runtime.nowMs();
-    const read = await attempt(client.get(key));
+    const read = await attempt(probe());
     // After a write with an unknown outcome, a standby may have to wait for the expiry of its own
     // earlier lease.
     const isExcused =
